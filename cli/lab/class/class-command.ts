@@ -46,13 +46,10 @@ export async function judgeClass({ each, jobs, json }: ClassFlags, lab: LabOptio
   const lines = [
     "",
     result.summary,
-    ...(faults === "" ? [] : [`The most frequent faults: ${faults}.`]),
-    `The overview and the table: ${join(out, OVERVIEW_FILE)} and ${join(out, CSV_FILE)}`,
+    ...(faults === "" ? [] : [`Most frequent faults: ${faults}.`]),
+    `Overview and table: ${join(out, OVERVIEW_FILE)} and ${join(out, CSV_FILE)}`,
   ];
   print(json ? [JSON.stringify(result)] : lines);
   if (!result.complete)
-    throw new RaftLiteError(
-      "interrupted",
-      "the run was interrupted, so the table has only the verdicts so far",
-    );
+    throw new RaftLiteError("interrupted", "the run was interrupted, so the table is incomplete");
 }

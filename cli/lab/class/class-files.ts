@@ -69,7 +69,7 @@ export class ClassFiles {
       } catch {
         throw this.#unwritable(cause);
       }
-      throw this.#unwritable(cause, `this run's table is in ${join(this.#out, spare)}`);
+      throw this.#unwritable(cause, `the results of this run were saved to ${join(this.#out, spare)}`);
     }
   }
 
@@ -114,7 +114,7 @@ export class ClassFiles {
     const closing = path.endsWith(CSV_FILE) ? "close it if a spreadsheet has it open, or " : "";
     return new RaftLiteError(
       "report-unwritable",
-      `cannot write ${path} (${code ?? message}): ${advice ?? `${closing}name another directory with --out`}`,
+      `cannot write ${path} (${code ?? message}): ${advice ?? `${closing}use --out to choose another directory`}`,
       { cause },
     );
   }

@@ -34,16 +34,16 @@ export function overviewHtml(result: ClassResult): string {
     const rule = escapeHtml(`${RULES[code].rule} ${RULES[code].section}`);
     return `<tr><td><code>${code}</code></td><td class="count">${count} of ${submissions.length}</td>${bar}<td>${rule}</td></tr>`;
   });
-  return page("Raft lab: the class", [
+  return page("Raft lab: class results", [
     `<p><b>${summary}</b></p>`,
     `<p>${date.slice(0, 16).replace("T", " ")} UTC: <code>${escapeHtml(program)}</code></p>`,
     `<p>Judged with <code>${escapeHtml(flags.join(" "))}</code></p>`,
     ...notes.map((note) => `<p>${escapeHtml(note)}</p>`),
     `<nav>Download <a href="class.csv">class.csv</a> or the <a download="class-excel.csv" href="${excel}">Excel version</a></nav>`,
-    "<h2>The most frequent faults</h2>",
+    "<h2>Most frequent faults</h2>",
     faults.length === 0
-      ? "<p>The lab found no fault.</p>"
-      : table(["Code", "Submissions", "", "The rule, and its section in the Raft paper"], faultRows),
+      ? "<p>The lab found no faults.</p>"
+      : table(["Code", "Submissions", "", "Rule and section of the Raft paper"], faultRows),
     "<h2>Submissions</h2>",
     table(["Submission", "Verdict", "Faults", "Codes", "Summary"], submissions.map(submissionRow)),
   ]);

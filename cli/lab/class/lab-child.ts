@@ -40,7 +40,7 @@ export async function runLabChild(options: LabChildOptions): Promise<LabChildEnd
     scratch = mkdtempSync(join(tmpdir(), "raft-lite-"));
     return await runIn(scratch, options);
   } catch (error) {
-    return exited(`The lab could not be started: ${(error as Error).message}`);
+    return exited(`Failed to start the lab: ${(error as Error).message}`);
   } finally {
     if (scratch) await removeScratch(scratch);
   }
@@ -74,7 +74,7 @@ async function runIn(
     if (child.connected) child.disconnect();
     const hasStopped = await Promise.race([ended, sleep(STOPS_WITHIN_MS, null, { ref: false })]);
     if (hasStopped === null) await new ProcessTree(child.pid).end(0);
-    const outcome = `The lab was stopped, because it had no result after ${Math.round(limitMs / 1000)} s.`;
+    const outcome = `The lab was stopped because it did not finish within ${Math.round(limitMs / 1000)} s.`;
     return { outcome, mayComeFromLoad: true };
   }
   // Limit the wait for the output: on Windows, a process that the lab left behind may keep the pipes open.
@@ -84,6 +84,6 @@ async function runIn(
     return { outcome, mayComeFromLoad };
   } catch {
     const said = /^raft-lite: (.*)|^(.*error\b.*:.*)/im.exec(stderr)?.slice(1).join("");
-    return exited(`The lab ended without a result (${how})${said ? `: ${shortened(said, 300)}` : "."}`);
+    return exited(`The lab exited without a result (${how})${said ? `: ${shortened(said, 300)}` : "."}`);
   }
 }

@@ -61,7 +61,7 @@ class ClassRun {
     this.#sharesDirectory = word !== undefined;
     if (this.#sharesDirectory && !/\b(cd|pushd) |\{dir\}/i.test(template)) {
       this.#notes.push(
-        `All submissions run in the current directory, because the command names ${word}. If they write files, begin it with "cd {dir} &&" and use absolute paths.`,
+        `All submissions run in the current directory because the command refers to ${word}. If they write files, start the command with "cd {dir} &&" and use absolute paths.`,
       );
     }
   }
@@ -108,17 +108,17 @@ class ClassRun {
     const doubt =
       obstacle === null && doubtOf(row, outcome, this.#load.wasStarved(beganAt) && mayComeFromLoad);
     if (doubt && hasCompany) {
-      onProgress(`${row.submission}: will be judged again alone, because ${doubt}`);
+      onProgress(`${row.submission}: will be rerun on its own because ${doubt}`);
       return true;
     }
     if (doubt === STARVED)
-      row = { ...row, summary: `The machine was overloaded, so judge it again. ${row.summary}` };
+      row = { ...row, summary: `The machine was overloaded, so rerun this submission. ${row.summary}` };
     this.#rows.set(submission, this.#files.addReport(submission.reportFolder, row, result));
     this.#files.update(this.#result());
     const detail = { passed: "", failed: ` (${row.codes.join(", ")})`, "not judged": `. ${row.summary}` };
     const count = `[${this.#rows.size}/${this.#submissions.length}]`;
     onProgress(`${count} ${row.submission}: ${row.verdict}${detail[row.verdict]}`);
-    if (doubt === STARVED) this.#notes.push(`Judge ${row.submission} again, because ${doubt}.`);
+    if (doubt === STARVED) this.#notes.push(`Rerun ${row.submission} because ${doubt}.`);
     return false;
   }
 
@@ -139,7 +139,7 @@ class ClassRun {
     });
   }
 
-  #result(state = "The run has not ended"): ClassResult {
+  #result(state = "The run has not finished"): ClassResult {
     const rows = this.#submissions.map(
       (submission) => this.#rows.get(submission) ?? unjudgedRow(submission, `${state}.`),
     );

@@ -10,7 +10,7 @@ const EXAMPLE = EXAMPLE_TEMPLATE.replace("node.py", "{submission}/node.py");
 /** Returns the `--cmd` template. Throws a usage error unless it contains {submission}. */
 export function classTemplate(template: string | undefined): string {
   if (template !== undefined && template.search(PLACEHOLDER) >= 0) return template;
-  throw usageError(`--each needs a --cmd with {submission}: write e.g. "${EXAMPLE}"`);
+  throw usageError(`--each requires a --cmd that contains {submission}, for example "${EXAMPLE}"`);
 }
 
 /** Substitutes `path` for {submission}, escaped for the shell, even if the placeholder is inside quotes. */

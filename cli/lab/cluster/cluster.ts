@@ -133,7 +133,7 @@ export class LabCluster {
     if (hasEntries || (leader.isLogInferred && this.observer.inference.hasOldLogs)) {
       this.#keySuffix = String(randomInt(1000, 10_000));
       this.findings.notes.add(
-        "Nodes began with entries of an earlier cluster, and with any damage in them. For a fresh start remove the program's files, and run it in an empty folder: begin the command with cd {dir}.",
+        "The nodes started with entries from an earlier cluster, which may be corrupt. For a clean start, delete the program's data files and run it in an empty folder by starting the command with cd {dir}.",
       );
     }
     return leader;
@@ -141,13 +141,13 @@ export class LabCluster {
 
   async crash(id: string): Promise<void> {
     this.observer.forget(id);
-    this.did(`crashes ${id}`);
+    this.did(`kills ${id}`);
     await this.harness.crash(id);
     this.observer.journal.change(id, { state: "Down" });
   }
 
   async isolate(ids: readonly string[]): Promise<void> {
-    this.did(ids.length === 0 ? "connects all nodes" : `cuts ${ids.join(", ")} off`);
+    this.did(ids.length === 0 ? "connects all nodes" : `isolates ${ids.join(", ")}`);
     await this.harness.isolate(ids);
     this.#isolated = ids;
     this.#networkChangedMs = this.now;
@@ -162,7 +162,7 @@ export class LabCluster {
   async heal(behind?: string): Promise<Sample> {
     const { observer, harness, findings } = this;
     if (behind && harness.openOnly && !findings.hasPreVote && !observer.last.get(behind)?.isRoleInferred) {
-      this.did(`lets calls reach ${behind} again`);
+      this.did(`allows RPCs to ${behind} again`);
       await harness.openOnly(WAYS.filter(([from]) => from !== behind));
       this.#isolated = [];
       this.#networkChangedMs = this.now;
@@ -279,7 +279,7 @@ export class LabCluster {
       const sent = await this.send(leader.id, command);
       const { outcome, text, exchange } = sent;
       if (outcome === "no-route")
-        return this.#giveUpWrites(`${text}. --command-route PATH names another route`);
+        return this.#giveUpWrites(`${text}. Pass --command-route PATH to use another route`);
       if (outcome === "acknowledged" || (outcome === "taken" && (await this.#isCommitted(leader, command)))) {
         const write = { command, leader, tookMs: this.now - sentMs, answer: answerText(sent), exchange };
         this.writes.push(write);
@@ -290,13 +290,13 @@ export class LabCluster {
       if (this.now < startMs + limitMs) continue;
       if (await this.#isMisunderstood(sent))
         return this.#giveUpWrites(
-          `it only guessed ${exchange.request}, which gave ${text}, and no log has the command`,
+          `it had to guess the request ${exchange.request}, which returned ${text}, and no log contains the command`,
         );
       this.findings.timedOut.add("serves");
       const roles = await this.observer.until((samples) => rolesText(this.#connected(samples)));
       throw new LabViolation(
         "serves",
-        `${command} was not committed within ${seconds(limitMs)}, although a majority is connected (${roles}); ${leader.id} gave ${answerText(sent)}`,
+        `${command} was not committed within ${seconds(limitMs)}, although a majority is connected (${roles}); ${leader.id}'s response: ${answerText(sent)}`,
         { node: leader.id },
       );
     }

@@ -72,7 +72,7 @@ export class Clusters {
   async soloPlace(): Promise<SoloPlace> {
     await this.close();
     const source = this.#source;
-    if (source.type !== "template") throw new Error("only a tested program runs alone");
+    if (source.type !== "template") throw new Error("solo scenarios require --cmd");
     return {
       commandOf: readTemplate(source.template, this.#form),
       scratch: this.#scratch,
@@ -111,7 +111,7 @@ export class Clusters {
     const hasEnded = this.#running?.observer.hasExit === true;
     this.#findings.mayTryPeerForms = false;
     await this.close();
-    this.journal.write(null, "tries other forms of the peer list");
+    this.journal.write(null, "tries other peer list formats");
     const forms = [...(hasEnded ? [] : [given]), ...PEER_FORMS.filter((form) => form !== given)];
     const limitMs = 2 * this.#waitTimeoutMs;
     const [best] = await tryPeerForms(
@@ -125,12 +125,12 @@ export class Clusters {
     const { notes } = this.#findings;
     if (best === undefined || best.peersDialled === 0) {
       notes.add(
-        `The lab found no form of the peer list with which a node calls a peer. It tried ${PEER_FORMS.map(shown).join(", ")}.`,
+        `No node contacted a peer with any peer list format. The lab tried ${PEER_FORMS.map(shown).join(", ")}.`,
       );
       if (best === undefined || best.hasEnded) return false;
     } else if (best.form !== given) {
-      const before = hasEnded ? "the program exited" : "no call reached a peer";
-      notes.add(`The lab gave the peers as ${shown(best.form)}, because with ${shown(given)} ${before}.`);
+      const before = hasEnded ? "the program exited" : "no RPC reached a peer";
+      notes.add(`The lab passed the peers as ${shown(best.form)} because ${before} with ${shown(given)}.`);
     }
     this.#form = best.form;
     return true;

@@ -14,8 +14,8 @@ export interface CommandAnswer {
 
 const READINGS = {
   acknowledged: "committed",
-  taken: "taken, but not yet committed",
-  failed: "no OK",
+  taken: "accepted, but not yet committed",
+  failed: "not acknowledged",
   "no-route": "no such route",
 } as const;
 
@@ -46,8 +46,8 @@ export function readAnswer({ status, body, text: raw = "" }: JsonReply): Command
   });
   // Do not search a non-JSON error page for "committed", because the page may quote the program's source code.
   const claim = claimIn(body ?? (status < 300 ? raw : ""));
-  if (claim !== null) return read("acknowledged", `it says "${claim}"`);
-  if (status >= 300) return read("failed", `its status is ${status}`);
+  if (claim !== null) return read("acknowledged", `the body says "${claim}"`);
+  if (status >= 300) return read("failed", `the status is ${status}`);
   const words = [body, fields.status, fields.result, fields.message, fields.msg]
     .filter((one) => typeof one === "string")
     .map(spaced)
@@ -55,14 +55,14 @@ export function readAnswer({ status, body, text: raw = "" }: JsonReply): Command
   const isEarly = status === 202 || NOT_YET.test(words);
   const refusal = isEarly ? words.replace(/not[ -](yet[ -])?committed/i, "") : words;
   const isFalse = body === false || VERDICT_FIELDS.some((name) => fields[name] === false);
-  if (isFalse || fields.error || REFUSAL.test(refusal)) return read("failed", "it reports a failure");
-  if (status === 202) return read("taken", "its status is 202");
-  if (body === undefined) return read("taken", 'it is not JSON, and does not say "committed"');
+  if (isFalse || fields.error || REFUSAL.test(refusal)) return read("failed", "the body reports a failure");
+  if (status === 202) return read("taken", "the status is 202");
+  if (body === undefined) return read("taken", 'the body is not JSON and does not say "committed"');
   if (fields.committed === false) return read("taken", '"committed" is false');
   const flags = Object.keys(fields).filter((name) => fields[name] === true);
   const early = new RegExp(`(${NOT_YET.source})[a-z]*`, "i").exec([words, ...flags].join())?.[0];
-  if (early !== undefined) return read("taken", `it says "${early}", and not "committed"`);
-  return read("acknowledged", `its status is ${status}, and it reports no failure`);
+  if (early !== undefined) return read("taken", `the body says "${early}" rather than "committed"`);
+  return read("acknowledged", `the status is ${status} and no failure is reported`);
 }
 
 /**
@@ -94,5 +94,5 @@ function spaced(text: string): string {
 /** Formats a response together with the lab's interpretation of it. */
 export function answerText({ outcome, text, reason }: CommandAnswer): string {
   if (reason === undefined) return text;
-  return `${text}, which the lab reads as "${READINGS[outcome]}" because ${reason}`;
+  return `${text}, which the lab treats as "${READINGS[outcome]}" because ${reason}`;
 }

@@ -79,7 +79,7 @@ export class CommandSender {
 
   /** Sends a command, trying routes and formats until one is known. Never rejects. */
   async send(url: string, command: string, timeoutMs: number, query = ""): Promise<SentCommand> {
-    let obstacle = `it found no route for commands among POST ${this.#routes.join(", ")}`;
+    let obstacle = `no route for commands was found; tried POST ${this.#routes.join(", ")}`;
     routes: for (const route of this.route === null ? this.#routes : [this.route]) {
       for (const fields of this.#fields) {
         let first: { readonly reply: ReplyOrReason; readonly sent: SentCommand } | undefined;
@@ -99,7 +99,7 @@ export class CommandSender {
         }
         const { reply, sent } = first!;
         if (typeof reply === "string" || !OTHER_FIELDS.includes(reply.status)) return sent;
-        obstacle = `POST ${route} took none of the fields "cmd", "command", and "key" with "value" (${sent.text})`;
+        obstacle = `POST ${route} did not accept the fields "cmd", "command", or "key" with "value" (${sent.text})`;
       }
     }
     this.obstacle = obstacle;
@@ -158,7 +158,7 @@ function sentCommand(path: string, body: unknown, reply: ReplyOrReason): SentCom
 }
 
 function isRefused(reply: ReplyOrReason): boolean {
-  return typeof reply === "string" && /nobody listens|refused/i.test(reply);
+  return typeof reply === "string" && /refused/i.test(reply);
 }
 
 /** Whether the request got no response, and the node did not close the connection either. */

@@ -144,7 +144,7 @@ export class Observer implements HarnessEvents {
   /** Starts polling a node, which must respond from now on. `onAnswer` is awaited before the first response counts. */
   watch(id: string, url: string, onAnswer?: () => Promise<void> | undefined): void {
     const sinceMs = this.journal.now;
-    const watch = { url: url + this.statusPath, sinceMs, sample: null, askedMs: -1, problem: "no answer" };
+    const watch = { url: url + this.statusPath, sinceMs, sample: null, askedMs: -1, problem: "no response" };
     this.#watches.set(id, watch);
     this.#follow(id, watch, onAnswer).catch((error) => this.fail(error));
   }
@@ -274,16 +274,16 @@ export class Observer implements HarnessEvents {
     if (last === undefined)
       throw new LabViolation(
         "starts",
-        `node ${id} does not answer GET ${url} within ${seconds(silentMs)}: ${problem}`,
+        `node ${id} did not respond to GET ${url} within ${seconds(silentMs)}: ${problem}`,
         { node: id, symptom },
       );
     const since =
       sample === null
-        ? `since it came back at ${seconds(sinceMs)}`
+        ? `since it restarted at ${seconds(sinceMs)}`
         : `since ${seconds(askedMs)}, when it was ${last.role}`;
     throw new LabViolation(
       "answers",
-      `node ${id} hangs: it does not answer GET /status ${since} (${problem})`,
+      `node ${id} is unresponsive: it has not responded to GET /status ${since} (${problem})`,
       { node: id, symptom },
     );
   }
@@ -313,8 +313,8 @@ function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample, befo
       symptom: "wrong-answer",
       cause: {
         rpcs: [rpc],
-        text: `At ${seconds(rpc.endMs)} ${id} had answered AppendEntries of leader ${rpc.from}${inTerm(term)}, and stayed a candidate.`,
-        hint: `In the handler of ${rpc.request.route}, a candidate must become a follower when the leader's term equals its own, not only when it is higher.`,
+        text: `At ${seconds(rpc.endMs)} ${id} responded to AppendEntries from leader ${rpc.from}${inTerm(term)}, but remained a candidate.`,
+        hint: `In the ${rpc.request.route} handler, a candidate must become a follower when the leader's term equals its own, not only when it is higher.`,
       },
     },
   );
@@ -337,10 +337,10 @@ function statusIn(reply: JsonReply | string): Status | NoStatus {
   const { status, body } = reply;
   if (status !== 200)
     return { problem: `HTTP ${status}`, isAbsent: status < 500 || status === 501, isHttpError: true };
-  const shown = () => shortened(JSON.stringify(body) ?? "an answer that is not JSON", 120);
+  const shown = () => shortened(JSON.stringify(body) ?? "a non-JSON response", 120);
   return (
     readLabStatus(body) ?? {
-      problem: `no "state" is Follower, Candidate or Leader in ${shown()}`,
+      problem: `expected a "state" of Follower, Candidate or Leader in ${shown()}`,
       isAbsent: true,
     }
   );

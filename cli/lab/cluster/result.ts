@@ -81,6 +81,14 @@ export interface ScenarioResult {
   readonly lines: readonly Line[];
 }
 
+/** How the terminal and the report display a scenario's result. JSON keeps the released values. */
+export const RESULT_WORDS: Readonly<Record<ScenarioResult["result"], string>> = {
+  held: "passed",
+  failed: "failed",
+  "left out": "skipped",
+  "not run": "not run",
+};
+
 export interface Failure {
   readonly code: RuleName;
   /** For the code `breaks-rule`: the keys of the broken rules in figure-2.ts. */

@@ -42,12 +42,12 @@ export function differenceOf(
   const late = `after ${seconds(waitedMs)}, at ${seconds(cluster.now)},`;
   const leaders = `leader ${leader.id} has ${logText(leader.log ?? [])}`;
   const behind = ({ id }: Sample, how: string, Violation = LabViolation) =>
-    new Violation("catches-up", `${id} does not catch up: ${late} ${how}`, { node: id });
+    new Violation("catches-up", `${id} did not catch up: ${late} ${how}`, { node: id });
   for (const { command, leader: by } of leader.log === null ? [] : cluster.writes) {
     if (indexOf(leader, command) !== null) continue;
     return new LabViolation(
       "keeps-committed",
-      `acknowledged write lost: ${by.id} took ${command} at ${seconds(by.atMs)}, but ${late} ${leaders}`,
+      `acknowledged write lost: ${by.id} accepted ${command} at ${seconds(by.atMs)}, but ${late} ${leaders}`,
       { node: leader.id },
     );
   }
@@ -65,17 +65,17 @@ export function differenceOf(
   if (alone !== undefined) {
     return new LabViolation(
       "majority-commits",
-      `commit without a majority: ${late} no follower has ${alone.command}, but ${alone.leader.id} had answered ${alone.answer}`,
+      `commit without a majority: ${late} no follower has ${alone.command}, but ${alone.leader.id} had responded with ${alone.answer}`,
       { node: others[0]?.id, exchange: alone.exchange },
     );
   }
   for (const node of nodes) {
     const gap = gapOf(cluster, leader, node);
-    if (gap !== null) return behind(node, `it ${gap}. It has ${logText(node.log ?? [])}, ${leaders}`);
+    if (gap !== null) return behind(node, `it ${gap}. It has ${logText(node.log ?? [])}, while ${leaders}`);
     if ((node.logLength ?? 0) < (leader.logLength ?? 0)) {
       return behind(
         node,
-        `its log has ${node.logLength} entries, that of leader ${leader.id} ${leader.logLength}`,
+        `its log has ${node.logLength} entries, while leader ${leader.id} has ${leader.logLength}`,
       );
     }
   }
@@ -91,7 +91,7 @@ export function differenceOf(
   if (old === undefined || cluster.findings.hasCommitLag) return null;
   return behind(
     old,
-    `its commitIndex is ${old.commitIndex}, that of leader ${leader.id} ${leader.commitIndex}`,
+    `its commitIndex is ${old.commitIndex}, while leader ${leader.id} has commitIndex ${leader.commitIndex}`,
     CommitLag,
   );
 }
@@ -103,9 +103,9 @@ export function differenceOf(
 function gapOf({ writes }: WrittenCluster, leader: Sample, node: Sample): string | null {
   if (node.isLogInferred) {
     const write = node.log && writes.find(({ command }) => indexOf(node, command) === null);
-    return write ? `lacks ${write.command}` : null;
+    return write ? `is missing ${write.command}` : null;
   }
   const missing = entriesOf(leader).find((one) => lacks(node, ...one));
   if (missing === undefined) return null;
-  return `${missing[0] < logEnd(node) ? "has a different entry instead of" : "lacks"} ${entryText(missing[1])}`;
+  return `${missing[0] < logEnd(node) ? "has a different entry instead of" : "is missing"} ${entryText(missing[1])}`;
 }

@@ -4,64 +4,64 @@ import type { EndedRpc } from "./rpcs/traffic.ts";
 /** The rules that a program must satisfy. Sections refer to the extended Raft paper (Ongaro and Ousterhout, 2014). */
 export const RULES = {
   starts: {
-    rule: "A node starts, and answers HTTP on its port.",
+    rule: "A node starts and responds to HTTP requests on its port.",
     section: "§5.1 (a server is a follower, a candidate or a leader)",
-    hint: "Run the command by hand. It has to stay in the foreground, and listen on the given port of 127.0.0.1.",
+    hint: "Run the command by hand. It must stay in the foreground and listen on the given port at 127.0.0.1.",
   },
   answers: {
     rule: "A node keeps running and responding, even if other nodes fail.",
     section: "§5.5 (follower and candidate crashes)",
-    hint: "Look at what the node was doing then: an error that is not caught, a lock that is taken twice or held over a call, a call or loop without a time limit.",
+    hint: "Check what the node was doing at that time. Look for an uncaught exception, a lock that is acquired twice or held during an RPC, or an RPC or loop without a timeout.",
   },
   "elects-leader": {
     rule: "A connected majority elects one leader, and the others follow it.",
     section: "§5.2 (leader election)",
-    hint: "Check that timeouts are random, that a candidate counts its own vote and needs only a majority, that a new term clears votedFor, and that a higher term makes any node a follower. A leader must keep calling a node that was unreachable. If all stay followers, two leaders of one term may have deposed each other: check that a node votes only once.",
+    hint: "Check that timeouts are random, that a candidate counts its own vote and needs only a majority, that a new term clears votedFor, and that a higher term makes any node a follower. A leader must keep retrying an unreachable node. If all nodes remain followers, two leaders in the same term may have deposed each other, so check that a node votes only once per term.",
   },
   "one-leader": {
-    rule: "There is at most one leader in a term.",
+    rule: "There is at most one leader per term.",
     section: "§5.2 (Election Safety)",
-    hint: "In the handler of RequestVote, a node must not vote twice in a term: check where votedFor is tested and set. Only a higher term may clear it, not a heartbeat. And a candidate needs the votes of a majority.",
+    hint: "A node must not vote twice in a term, so check where the RequestVote handler tests and sets votedFor. Only a higher term may clear it, not a heartbeat. A candidate also needs votes from a majority.",
   },
   serves: {
-    rule: "A leader with a majority commits a write and answers it.",
+    rule: "A leader with a majority commits a write and responds to the client.",
     section: "§5.3 (log replication)",
-    hint: "Check how the leader counts copies: its own counts, and it must not wait for an unreachable node. If no answer came, look for a lock or a wait in the handler of the command.",
+    hint: "Check how the leader counts replicas: it must count its own copy and must not wait for an unreachable node. If there was no response, look for a lock or a blocking wait in the command handler.",
   },
   "logs-match": {
-    rule: "Two logs that have an entry of the same index and term are the same up to it.",
+    rule: "If two logs contain an entry with the same index and term, they are identical up to that entry.",
     section: "§5.3 (Log Matching)",
-    hint: "In the handler of AppendEntries, compare prevLogIndex and prevLogTerm before appending, and remove entries that conflict.",
+    hint: "In the AppendEntries handler, compare prevLogIndex and prevLogTerm before appending, and remove conflicting entries.",
   },
   "majority-commits": {
-    rule: "A write is committed, and answered with OK, only when a majority has it.",
+    rule: "A write is committed and acknowledged only when a majority has it.",
     section: "§5.3 (log replication)",
-    hint: "Check where the leader raises commitIndex and where it answers the client: count only nodes that confirmed the entry, against the size of the whole cluster. An answer before the commit has to be 202, not 200.",
+    hint: "Check where the leader advances commitIndex and where it responds to the client. Count only nodes that acknowledged the entry, and require a majority of the whole cluster. A response sent before the commit must be 202, not 200.",
   },
   "keeps-committed": {
     rule: "A committed entry is never lost or replaced.",
     section: "§5.4.3 (State Machine Safety)",
-    hint: "In the handler of AppendEntries, a follower must replace an entry whose term differs from the leader's at that index, and remove none that matches. It may commit only entries that it has compared.",
+    hint: "In the AppendEntries handler, a follower must replace an entry whose term differs from the leader's at that index, and must not remove matching entries. It may commit only entries that it has compared.",
   },
   "leader-is-complete": {
     rule: "A new leader has all committed entries.",
     section: "§5.4.1 (Leader Completeness)",
-    hint: "In the handler of RequestVote, refuse a candidate whose last entry has a lower term, or the same term and a lower index.",
+    hint: "In the RequestVote handler, reject a candidate whose last entry has a lower term, or the same term and a lower index.",
   },
   "catches-up": {
-    rule: "A follower gets all entries that it lacks, and learns that they are committed.",
+    rule: "A follower receives all missing entries and learns that they are committed.",
     section: "§5.3 (log replication) and §5.5",
-    hint: "The leader must keep calling a node that was unreachable, send from its nextIndex, and lower that when it refuses. Heartbeats carry commitIndex, and the follower replaces entries that conflict.",
+    hint: "The leader must keep retrying an unreachable node, send entries starting at its nextIndex, and decrement nextIndex after a rejection. Heartbeats carry commitIndex, and the follower replaces conflicting entries.",
   },
   "survives-restart": {
-    rule: "Log, term and vote are on the disk before a node answers, and are there after a restart.",
+    rule: "The log, term and vote are saved to disk before a node responds, and survive a restart.",
     section: "§5.1 and Figure 2 (persistent state)",
-    hint: "Save after each change of the log: a leader where it takes a command, a follower in the handler of AppendEntries. If all is lost, check what is loaded at the start. If the course does not ask for a disk, run the lab with --in-memory.",
+    hint: "Save the log after every change: on the leader when it accepts a command, and on a follower in the AppendEntries handler. If everything is lost, check what is loaded at startup. If the course does not require persistence, run the lab with --in-memory.",
   },
   "breaks-rule": {
-    rule: "A node follows the rules of Figure 2 even if messages are late or repeated.",
+    rule: "A node follows the rules of Figure 2 even if messages are delayed or duplicated.",
     section: "Figure 2",
-    hint: "Compare the handlers of requests and of replies with Figure 2, line by line.",
+    hint: "Compare your request and reply handlers with Figure 2, line by line.",
   },
 } as const;
 

@@ -76,7 +76,7 @@ export class SafetyChecker {
       if ((sample.term ?? 0) <= (by.term ?? 0) || indexOf(sample, command) !== null) continue;
       throw new LabViolation(
         "leader-is-complete",
-        `committed entry lost: a majority had ${command} from ${when(by)}, but ${when(sample)} leads${inTerm(sample.term)} with ${logText(sample.log)}`,
+        `committed entry lost: a majority had ${command} from ${when(by)}, but ${when(sample)} is the leader${inTerm(sample.term)} with ${logText(sample.log)}`,
         { node: sample.id },
       );
     }
@@ -104,7 +104,7 @@ export class SafetyChecker {
       const logs = [other, sample].map((one) => `${when(one)} has ${logText(one.log ?? [])}`).join(", ");
       throw new LabViolation(
         "logs-match",
-        `logs differ although both have an entry of term ${term} at index ${index}: ${logs}`,
+        `logs differ although both have an entry from term ${term} at index ${index}: ${logs}`,
         { node: sample.id },
       );
     }
@@ -114,12 +114,12 @@ export class SafetyChecker {
     const end = this.committedEnd(sample) ?? 0;
     for (const [index, { entry, by }] of this.#committed) {
       if (!lacks(sample, index, entry)) continue;
-      const lost = `committed entry lost: ${when(by)} showed ${entryText(entry)} as committed at index ${index}`;
+      const lost = `committed entry lost: ${when(by)} reported ${entryText(entry)} as committed at index ${index}`;
       const log = logText(sample.log ?? []);
       if (sample.role === "Leader" && (sample.term ?? 0) > (by.term ?? 0)) {
         throw new LabViolation(
           "leader-is-complete",
-          `${lost}, but ${when(sample)} leads${inTerm(sample.term)} with ${log}`,
+          `${lost}, but ${when(sample)} is the leader${inTerm(sample.term)} with ${log}`,
           { node: sample.id },
         );
       }

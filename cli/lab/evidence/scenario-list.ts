@@ -44,7 +44,7 @@ export function readScenarioList(list: string): ScenarioName[] {
   const chosen = SCENARIO_NAMES.filter(
     (name) => (added.length === 0 || added.includes(name)) && !removed.includes(name),
   );
-  if (items.length === 0 || chosen.length === 0) throw listError("names no scenario");
+  if (items.length === 0 || chosen.length === 0) throw listError("does not select any scenario");
   return chosen;
 }
 
@@ -54,7 +54,7 @@ function readItem(item: string): readonly ScenarioName[] {
   const [, first, last = first] = /^(\d+)(?:[-–](\d+))?$/.exec(item) ?? [];
   const [from, to] = [Number(first), Number(last)];
   if (from >= 1 && from <= to && to <= SCENARIO_NAMES.length) return SCENARIO_NAMES.slice(from - 1, to);
-  throw listError(`has the unknown scenario ${JSON.stringify(item)}`);
+  throw listError(`contains an unknown scenario ${JSON.stringify(item)}`);
 }
 
 function byName(item: string): ScenarioName | undefined {
@@ -64,7 +64,9 @@ function byName(item: string): ScenarioName | undefined {
 
 function listError(problem: string): Error {
   const known = SCENARIO_NAMES.map((name, at) => `${at + 1} ${name}`).join(", ");
-  return usageError(`--scenarios ${problem}: write e.g. 1-8 or election,replication. There are ${known}`);
+  return usageError(
+    `--scenarios ${problem}; pass a list such as 1-8 or election,replication. Available scenarios: ${known}`,
+  );
 }
 
 /** The scenarios that need no replication. If only these are chosen, the lab sends no write. */

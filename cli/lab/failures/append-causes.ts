@@ -81,7 +81,7 @@ export function causeOfUnansweredWrite(cluster: LabCluster): Cause | undefined {
   const rpcsWithWrite = observer.traffic.ofType("append").filter((rpc) => carries(rpc, command));
   const confirmed = rpcsWithWrite.findLast(({ reply }) => reply?.isYes);
   if (confirmed !== undefined) {
-    const text = `At ${seconds(confirmed.endMs)} ${confirmed.to} confirmed ${command}, which made a majority with ${exchange.to}.`;
+    const text = `At ${seconds(confirmed.endMs)} ${confirmed.to} acknowledged ${command}, which made a majority with ${exchange.to}.`;
     return { text, rpcs: [confirmed] };
   }
   const last = rpcsWithWrite.at(-1);
@@ -94,7 +94,7 @@ export function causeOfUnansweredWrite(cluster: LabCluster): Cause | undefined {
   return {
     text,
     rpcs: [last],
-    hint: `The handler of ${last.request.route} must answer with success when it has stored the entries. Find the test that makes it answer otherwise.`,
+    hint: `The ${last.request.route} handler must return success once it has stored the entries. Find the condition that prevents this.`,
   };
 }
 
@@ -117,8 +117,8 @@ function causeOfMissingWrite(cluster: LabCluster, missing: MissingWrite): Cause 
   const last = rpcs.at(-1);
   if (last === undefined) {
     return {
-      text: `Leader ${leader.id} has made no call that ${node.id} answered.`,
-      hint: "The leader must keep calling a node that was unreachable. An exception that is not caught may have ended its thread: look for one in what the nodes printed.",
+      text: `${node.id} has not responded to any RPC from leader ${leader.id}.`,
+      hint: "The leader must keep retrying an unreachable node. An uncaught exception may have killed that thread, so check the node output.",
     };
   }
   const { route, prevLogIndex } = last.request;
@@ -132,30 +132,30 @@ function causeOfMissingWrite(cluster: LabCluster, missing: MissingWrite): Cause 
   if (wronglyAccepted !== undefined) {
     return {
       rule: "logs-match",
-      text: `At ${seconds(wronglyAccepted.endMs)} ${node.id} accepted AppendEntries with prevLogIndex ${wronglyAccepted.request.prevLogIndex}, although it lacked ${command}, which is at ${rpcIndex}. Without a refusal, ${leader.id} had no reason to send that entry.`,
+      text: `At ${seconds(wronglyAccepted.endMs)} ${node.id} accepted AppendEntries with prevLogIndex ${wronglyAccepted.request.prevLogIndex}, although it was missing ${command} at index ${rpcIndex}. Without a rejection, ${leader.id} had no reason to send that entry.`,
       rpcs: [wronglyAccepted],
-      hint: `In the handler of ${route}, refuse the call unless the log has an entry at prevLogIndex with prevLogTerm. That holds for heartbeats too. The refusal makes the leader go back.`,
+      hint: `In the ${route} handler, reject the request unless the log has an entry at prevLogIndex with prevLogTerm. This also applies to heartbeats. The rejection makes the leader retry from an earlier index.`,
     };
   }
   if (rpcsWithWrite.length > 0) return causeOfRefusal(cluster, missing, rpcsWithWrite);
   // The leader reached the follower, but never sent the write.
   const refused = rpcs.filter(isRefused).length;
-  const text = `${leader.id} made ${rpcs.length} calls to ${node.id}, and none carried ${command}. ${node.id} refused ${refused || "none"}.`;
+  const text = `${leader.id} sent ${rpcs.length} RPCs to ${node.id}, and none contained ${command}. ${node.id} rejected ${refused || "none"}.`;
   if (rpcs.slice(-2).every(isError)) return causeOfError(cluster, last, text);
   return {
-    text: `${text} The last had ${prevLogIndexText(prevLogIndex)}.`,
+    text: `${text} The last one had ${prevLogIndexText(prevLogIndex)}.`,
     rpcs: [last],
     hint:
       refused > 0
-        ? `Look where the leader reads the reply of ${route}. After a refusal it must lower this follower's nextIndex, and send all entries from there on.`
-        : `Look where the leader builds its calls to ${route}. Every call, a heartbeat too, must carry the entries from this follower's nextIndex on, with prevLogIndex and prevLogTerm.`,
+        ? `Check how the leader handles the reply to ${route}. After a rejection, it must decrement this follower's nextIndex and send all entries starting there.`
+        : `Check how the leader builds its ${route} requests. Every request, including heartbeats, must contain the entries starting at this follower's nextIndex, with prevLogIndex and prevLogTerm.`,
   };
 }
 
 /** Explains a write that the follower has acknowledged, but does not have at the leader's index. */
 function causeOfMisplacement({ node, command, index }: MissingWrite, rpc: EndedRpc): Cause {
   const { request, endMs } = rpc;
-  const confirmed = `At ${seconds(endMs)} ${node.id} confirmed ${command} for index ${index}`;
+  const confirmed = `At ${seconds(endMs)} ${node.id} acknowledged ${command} for index ${index}`;
   const actualIndex = indexOf(node, command);
   const kept = node.log?.[index - node.logStart];
   if (actualIndex === null && kept !== undefined) {
@@ -163,14 +163,14 @@ function causeOfMisplacement({ node, command, index }: MissingWrite, rpc: EndedR
       rule: "logs-match",
       text: `${confirmed}, but kept ${entryText(kept)} there.`,
       rpcs: [rpc],
-      hint: `In the handler of ${request.route}, compare terms, not only lengths. An entry with the same index and another term must be removed, with all after it.`,
+      hint: `In the ${request.route} handler, compare terms, not just lengths. Remove an entry with the same index and a different term, and all entries after it.`,
     };
   }
   return {
     rule: "logs-match",
-    text: `${confirmed}, but ${actualIndex === null ? "did not append it" : `appended it at ${actualIndex}`}. The call had ${prevLogIndexText(request.prevLogIndex)}.`,
+    text: `${confirmed}, but ${actualIndex === null ? "did not append it" : `appended it at index ${actualIndex}`}. The request had ${prevLogIndexText(request.prevLogIndex)}.`,
     rpcs: [rpc],
-    hint: `In the handler of ${request.route}, refuse the call unless the log has an entry at prevLogIndex with prevLogTerm. Put the entries directly after that one, not at the end of the log.`,
+    hint: `In the ${request.route} handler, reject the request unless the log has an entry at prevLogIndex with prevLogTerm. Put the entries directly after that one, not at the end of the log.`,
   };
 }
 
@@ -184,11 +184,11 @@ function causeOfRefusal(
   const { route, term, prevLogIndex, entries } = last.request;
   const refusals = unconfirmedText(command, rpcsWithWrite);
   if (isError(last)) return causeOfError(cluster, last, refusals);
-  const text = `${refusals} The last call had ${prevLogIndexText(prevLogIndex)}, while ${node.id} had ${logText(node.log ?? [])}.`;
+  const text = `${refusals} The last request had ${prevLogIndexText(prevLogIndex)}, while ${node.id} had ${logText(node.log ?? [])}.`;
   const cause = (hint: string) => ({ text, rpcs: [last], hint });
   if ((last.reply?.term ?? 0) > (term ?? 0))
     return cause(
-      `Look where the leader reads the reply of ${route}. A higher term in it must make it a follower.`,
+      `Check how the leader handles the reply to ${route}. If the reply has a higher term, the leader must become a follower.`,
     );
   const entriesBefore = cluster.observer.inference.entriesBefore(last.request);
   // Check whether prevLogIndex is so high that the RPC's last entry would lie beyond the leader's own log.
@@ -198,16 +198,16 @@ function causeOfRefusal(
   const entriesSent = leader.isLogInferred ? new Set(entries.map(({ cmd }) => cmd)).size : entries.length;
   if (entriesBefore !== null && entriesBefore + entriesSent > leaderLogLength) {
     return cause(
-      `Look where the leader builds its calls to ${route}. prevLogIndex and prevLogTerm must name the entry before the first that the call carries, not the leader's newest.`,
+      `Check how the leader builds its ${route} requests. prevLogIndex and prevLogTerm must refer to the entry just before the first one in the request, not to the leader's newest entry.`,
     );
   }
   if (entriesBefore === 0 || (prevLogIndex === null && logEnd(node) === 0)) {
     return cause(
-      `The handler of ${route} must accept entries for the start of the log: there is no entry before them to compare. Find the test that refuses this request.`,
+      `The ${route} handler must accept entries at the start of the log, where there is no previous entry to compare. Find the condition that rejects this request.`,
     );
   }
   return cause(
-    `Compare this request with the test in the handler of ${route}: it may refuse only if it has no entry at prevLogIndex with prevLogTerm. After a refusal the leader must lower nextIndex until prevLogIndex names an entry that both have.`,
+    `Compare this request with the check in the ${route} handler, which may reject it only if the log has no entry at prevLogIndex with prevLogTerm. After a rejection, the leader must decrement nextIndex until prevLogIndex refers to an entry that both nodes have.`,
   );
 }
 
@@ -227,7 +227,7 @@ function causeOfShortLog(
     rule: "logs-match",
     text: `At ${seconds(rpc.endMs)} ${id} accepted AppendEntries with prevLogIndex ${rpc.request.prevLogIndex}, although its log has no such entry.`,
     rpcs: [rpc],
-    hint: `In the handler of ${rpc.request.route}, refuse the call unless the log has an entry at prevLogIndex with prevLogTerm. That holds for heartbeats too.`,
+    hint: `In the ${rpc.request.route} handler, reject the request unless the log has an entry at prevLogIndex with prevLogTerm. This also applies to heartbeats.`,
   };
 }
 
@@ -237,8 +237,8 @@ function unconfirmedText(command: string, rpcsWithWrite: readonly EndedRpc[]): s
   const how =
     refused === 0
       ? ""
-      : `: it refused ${refused === rpcsWithWrite.length ? "every call" : `${refused} calls`}`;
-  return `${from} sent ${command} to ${to} ${rpcsWithWrite.length === 1 ? "once" : `${rpcsWithWrite.length} times`}, and ${to} never confirmed it${how}.`;
+      : `: it rejected ${refused === rpcsWithWrite.length ? "every request" : `${refused} of the requests`}`;
+  return `${from} sent ${command} to ${to} ${rpcsWithWrite.length === 1 ? "once" : `${rpcsWithWrite.length} times`}, and ${to} never acknowledged it${how}.`;
 }
 
 /** Explains a follower that has all entries, but does not report them as committed. */
@@ -253,25 +253,25 @@ function causeOfStaleCommitIndex(
   // Count the consecutive refusals and errors at the end.
   const refused = rpcs.length - 1 - rpcs.findLastIndex((rpc) => !isRefused(rpc) && !isError(rpc));
   if (refused > 1) {
-    const text = `${id} refused the last ${refused} AppendEntries of ${last.from}, although it has all entries. So it does not learn what is committed.`;
+    const text = `${id} rejected the last ${refused} AppendEntries from ${last.from}, although it has all entries. As a result, it does not learn which entries are committed.`;
     if (isError(last)) return causeOfError(cluster, last, text);
     return {
       text,
       rpcs: [last],
-      hint: `The handler of ${route} must accept a call that fits its log, also one with no entries or with entries that it has already. If this request does not fit, the leader has a wrong prevLogIndex or prevLogTerm in it.`,
+      hint: `The ${route} handler must accept a request that matches its log, even one with no entries or with entries that it already has. If this request does not match, the leader sent the wrong prevLogIndex or prevLogTerm.`,
     };
   }
   if (leaderCommit === null) {
     return {
-      text: `The AppendEntries of ${last.from} have no field leaderCommit, and ${id} shows commitIndex ${commitIndex}.`,
+      text: `The AppendEntries requests from ${last.from} have no leaderCommit field, and ${id} reports commitIndex ${commitIndex}.`,
       rpcs: [last],
-      hint: `The leader must send its commitIndex in every call to ${route}, and the handler must raise its own to that, up to the last entry that the call confirms.`,
+      hint: `The leader must send its commitIndex in every ${route} request, and the follower must advance its own to that value, up to the last entry that the request confirms.`,
     };
   }
   return {
-    text: `The last AppendEntries of ${last.from} had leaderCommit ${leaderCommit}, and ${id} shows commitIndex ${commitIndex}.`,
+    text: `The last AppendEntries from ${last.from} had leaderCommit ${leaderCommit}, and ${id} reports commitIndex ${commitIndex}.`,
     rpcs: [last],
-    hint: `The handler of ${route} must raise commitIndex to leaderCommit, up to the last entry that the call confirms. That holds for heartbeats too.`,
+    hint: `The ${route} handler must advance commitIndex to leaderCommit, up to the last entry that the request confirms. This also applies to heartbeats.`,
   };
 }
 

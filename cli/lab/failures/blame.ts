@@ -43,7 +43,7 @@ export class Blame {
             name,
             title,
             question,
-            sentences: [`The lab found this in "${earlier.title}".`, ...earlier.sentences],
+            sentences: [`The lab found this fault in "${earlier.title}".`, ...earlier.sentences],
           };
     if (final.failure !== null && !this.#known.has(final.failure.code))
       this.#known.set(final.failure.code, number);
@@ -58,22 +58,22 @@ export class Blame {
       const isAboutIt = progress !== "preparing" && scenario.about.includes(code);
       return isAboutIt
         ? result
-        : afterUnrelatedFault(result, progress, `the fault of scenario ${first} (${code})`);
+        : afterUnrelatedFault(result, progress, `the fault from scenario ${first} (${code})`);
     }
     const owner = this.#coming.find(({ owns }) => owns === code);
     if (owner !== undefined) {
       if (!this.#handedOn.has(owner)) this.#handedOn.set(owner, result);
-      return afterUnrelatedFault(result, progress, `the fault of "${TITLES[owner.name]}" (${code})`);
+      return afterUnrelatedFault(result, progress, `the fault tested by "${TITLES[owner.name]}" (${code})`);
     }
     if (!this.excuses(result)) return result;
-    return afterUnrelatedFault(result, progress, `a fault outside the chosen scenarios (${code})`);
+    return afterUnrelatedFault(result, progress, `a fault outside the selected scenarios (${code})`);
   }
 
   /** Whether a failure does not count, because the scenario for its rule was not chosen. If so, adds a note about it. */
   excuses({ failure }: ScenarioResult): boolean {
     const unasked = failure && this.#unchosen.find(({ owns }) => owns === failure.code);
     if (!unasked) return false;
-    this.#notes.add(`Not counted, because "${TITLES[unasked.name]}" was not chosen: ${failure.evidence}.`);
+    this.#notes.add(`Not counted because "${TITLES[unasked.name]}" was not selected: ${failure.evidence}.`);
     return true;
   }
 }
@@ -93,5 +93,5 @@ function afterUnrelatedFault(
 }
 
 export function leftOut(result: ScenarioResult, why: string): ScenarioResult {
-  return { ...result, result: "left out", failure: null, sentences: [`Left out, because ${why}.`] };
+  return { ...result, result: "left out", failure: null, sentences: [`Skipped because ${why}.`] };
 }

@@ -13,7 +13,7 @@ export function failingHandler(cluster: LabCluster): Cause | undefined {
     const rpcs = cluster.observer.traffic.ofType(type).slice(-RPCS_IN_A_ROW);
     if (rpcs.length < RPCS_IN_A_ROW || !rpcs.every(isError)) continue;
     const last = rpcs.at(-1)!;
-    return causeOfError(cluster, last, `The last ${rpcs.length} calls to ${last.request.route} failed.`);
+    return causeOfError(cluster, last, `The last ${rpcs.length} requests to ${last.request.route} failed.`);
   }
   return undefined;
 }
@@ -29,12 +29,12 @@ export function isError({ reply, status }: EndedRpc): boolean {
 export function causeOfError({ observer }: LabCluster, rpc: EndedRpc, before: string): Cause {
   const { to, status, request } = rpc;
   const printed = printedError(observer, to);
-  const text = `${before} ${to} answered the last ${status === null ? "not at all" : `with HTTP ${status}`}.`;
+  const text = `${before} ${to} ${status === null ? "did not respond to the last one" : `responded to the last one with HTTP ${status}`}.`;
   return {
     text: printed?.id === to ? `${text} It printed: ${printed.text}` : text,
     rpcs: [rpc],
     hint: NO_ROUTE.includes(status ?? 0)
-      ? `The caller uses ${request.route}, and the server has no such route. Compare the two spellings.`
-      : `The handler of ${request.route} throws or blocks before it answers. Send it the request from this report manually, and read what the node prints.`,
+      ? `The caller uses ${request.route}, but the server has no such route. Check the spelling on both sides.`
+      : `The ${request.route} handler throws or blocks before it responds. Send it the request from this report manually, and check the node's output.`,
   };
 }

@@ -26,8 +26,8 @@ export function guessedRequest(cluster: LabCluster, { rule }: LabViolation): Cau
   // any text, and crash only when it applies the entry.
   if (isInLog && !observer.hasExit) return undefined;
   return {
-    text: `The lab only guessed the form of a command, and sent ${guesses.join(", then ")}.`,
-    hint: 'If the program expects another request, its Raft may be correct: read the field "cmd" or "command", name the route with --command-route, and answer an unknown request with 400 or 404.',
+    text: `The lab had to guess the command format, and sent ${guesses.join(", then ")}.`,
+    hint: 'If the program expects a different request, its Raft implementation may still be correct. Read the "cmd" or "command" field, pass the route with --command-route, and respond to unknown requests with 400 or 404.',
   };
 }
 
@@ -38,7 +38,7 @@ export function causeInOutput({ observer }: LabCluster, told: string, node?: str
   return {
     text: `At ${seconds(error.atMs)} ${error.id} printed: ${error.text}`,
     hint: error.hasEndedThread
-      ? `An exception has ended a thread of ${error.id} (${error.text}). Correct that first.`
+      ? `An exception killed a thread on ${error.id} (${error.text}). Fix that first.`
       : undefined,
   };
 }

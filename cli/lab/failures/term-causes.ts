@@ -16,9 +16,9 @@ export function leaderThatStays({ observer: { traffic, last } }: LabCluster): Ca
     if (rpc === undefined) continue;
     const higher = rpc.from === id ? rpc.reply!.term : rpc.request.term;
     return {
-      text: `At ${seconds(rpc.endMs)} ${id} saw term ${higher}, and stayed the leader${inTerm(term)}.`,
+      text: `At ${seconds(rpc.endMs)} ${id} saw term ${higher}, but remained the leader${inTerm(term)}.`,
       rpcs: [rpc],
-      hint: `A higher term must make every node a follower of that term, also a leader. Check that in the handler of ${rpc.request.route}, and where its reply is read.`,
+      hint: `Any node that sees a higher term, including a leader, must become a follower in that term. Check both the ${rpc.request.route} handler and the code that handles its reply.`,
     };
   }
   return undefined;
@@ -45,8 +45,8 @@ export function appendOfOldTerm({ observer: { traffic, safety } }: LabCluster): 
   if (rpc === undefined) return undefined;
   return {
     rule: "keeps-committed",
-    text: `At ${seconds(rpc.endMs)} ${rpc.to} accepted entries of ${rpc.from}${inTerm(rpc.request.term)}, although it knew a later term.`,
+    text: `At ${seconds(rpc.endMs)} ${rpc.to} accepted entries from ${rpc.from}${inTerm(rpc.request.term)}, although it had seen a later term.`,
     rpcs: [rpc],
-    hint: `The handler of ${rpc.request.route} must first refuse a call whose term is lower than the node's own.`,
+    hint: `The ${rpc.request.route} handler must first reject any request whose term is lower than the node's own.`,
   };
 }

@@ -14,11 +14,11 @@ const ASKS_WITHIN_MS = 100;
 export function doubleVote({ observer: { traffic } }: LabCluster): Cause | undefined {
   const [first, second] = traffic.doubleVote() ?? [];
   if (first === undefined || second === undefined) return undefined;
-  const text = `${first.to} gave its vote${inTerm(first.request.term)} to ${first.from} at ${seconds(first.endMs)}, and to ${second.from} at ${seconds(second.endMs)}.`;
+  const text = `${first.to} voted twice${inTerm(first.request.term)}: for ${first.from} at ${seconds(first.endMs)} and for ${second.from} at ${seconds(second.endMs)}.`;
   if (traffic.startedAt(first.to, second.endMs) > first.endMs) {
     return { rule: "survives-restart", text: `${text} It was restarted in between.`, rpcs: [first, second] };
   }
-  const hint = `In the handler of ${second.request.route}, grant a vote only if votedFor is empty or this candidate, and set votedFor then. Only a higher term may clear it, not a heartbeat.`;
+  const hint = `In the ${second.request.route} handler, grant a vote only if votedFor is empty or equals this candidate, and then set votedFor. Only a higher term may clear it, not a heartbeat.`;
   return { rule: "one-leader", text, hint, rpcs: [first, second] };
 }
 
@@ -32,8 +32,8 @@ export function voteOfCandidate({ observer: { traffic } }: LabCluster): Cause | 
     const [firstMs, lastMs] = [Math.min(own.atMs, endMs), Math.max(own.atMs, endMs)];
     if (traffic.startedAt(to, lastMs) > firstMs) continue;
     return {
-      text: `${to} gave its vote${inTerm(request.term)} to ${to} at ${seconds(own.atMs)}, and to ${from} at ${seconds(endMs)}. A candidate votes for itself.`,
-      hint: `Set votedFor to the node's own id when it becomes a candidate. In the handler of ${request.route}, grant a vote only if votedFor is empty or this candidate.`,
+      text: `${to} voted twice${inTerm(request.term)}: for itself at ${seconds(own.atMs)} and for ${from} at ${seconds(endMs)}. A candidate votes for itself.`,
+      hint: `Set votedFor to the node's own ID when it becomes a candidate. In the ${request.route} handler, grant a vote only if votedFor is empty or equals this candidate.`,
       rpcs: [own, vote],
     };
   }
@@ -46,8 +46,8 @@ export function leaderWithoutVote({ observer: { traffic, last } }: LabCluster): 
   );
   if (leader === undefined || traffic.votes.length === 0) return undefined;
   return {
-    text: `No node gave ${leader.id} its vote${inTerm(leader.term)}.`,
-    hint: "Look where the candidate counts votes. It needs 2 of 3, so it must count against the whole cluster, and only replies that grant the vote in its current term.",
+    text: `No node voted for ${leader.id}${inTerm(leader.term)}.`,
+    hint: "Check how the candidate counts votes. It needs a majority of the whole cluster (2 of 3), and must count only replies that grant the vote in its current term.",
   };
 }
 
@@ -68,7 +68,7 @@ export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | 
     return {
       text: `${connectedIds.join(", ")} have been candidates${inTerm(term)} since ${seconds(sinceMs)}. Each has voted for itself, so the vote is split.`,
       rpcs: [last],
-      hint: "Look at the election timer. A candidate that has not won must start a new election: after a new random timeout it raises its term, votes for itself and asks again.",
+      hint: "Check the election timer. A candidate that has not won must start a new election: after a new random timeout, it increments its term, votes for itself and requests votes again.",
     };
   }
   const isRefusedByRival = ({ to, request, reply, endMs }: EndedRpc): boolean =>
@@ -82,7 +82,7 @@ export function splitVote({ observer, connectedIds, now }: LabCluster): Cause | 
   return {
     text: "The nodes became candidates at the same time, term after term. Each had voted for itself, so the votes were split.",
     rpcs: earlier.slice(-1),
-    hint: "Look at the election timer. Each node must draw a new random timeout before it starts a new election, from a range that is much longer than a call.",
+    hint: "Check the election timer. Each node must choose a new random timeout before it starts a new election, from a range that is much longer than an RPC takes.",
   };
 }
 
@@ -95,18 +95,18 @@ export function failedElections({ observer: { traffic, safety } }: LabCluster): 
   if (wasted.length > 2) {
     const { from, to, request } = wasted[0]!;
     return {
-      text: `${to} gave ${from} its vote${inTerm(request.term)}, which made a majority, but ${from} was never seen as the leader.`,
+      text: `${to} voted for ${from}${inTerm(request.term)}, which made a majority, but ${from} was never seen as the leader.`,
       rpcs: [wasted[0]!],
-      hint: `Look where the candidate counts the replies of ${route}: its own vote counts, and 2 of 3 are enough. Then it must send heartbeats at once, and more often than the shortest election timeout.`,
+      hint: `Check how the candidate counts the replies to ${route}: its own vote counts, and 2 of 3 are enough. It must then send heartbeats immediately, and more often than the shortest election timeout.`,
     };
   }
   if (requests.length < 6 || requests.some(({ reply }) => reply?.isYes !== false)) return undefined;
   return {
-    text: `The last ${requests.length} requests for a vote were refused, the last by ${last.to}${inTerm(last.request.term)}.`,
+    text: `The last ${requests.length} vote requests were rejected, most recently by ${last.to}${inTerm(last.request.term)}.`,
     rpcs: [last],
     hint: requests.every(({ request, reply }) => (reply!.term ?? 0) > request.term!)
-      ? `The voters had a higher term, so they were right to refuse. Look where the candidate reads the reply of ${route}: it must adopt a higher term.`
-      : `In the handler of ${route}, a higher term must clear votedFor before the vote is decided, and a log that equals the node's own is new enough. Election timeouts must be random.`,
+      ? `The voters had a higher term, so they were right to reject the requests. Check how the candidate handles the reply to ${route}: it must adopt a higher term.`
+      : `In the ${route} handler, a higher term must clear votedFor before the vote is decided, and a log equal to the node's own counts as up to date. Election timeouts must be random.`,
   };
 }
 
@@ -125,8 +125,8 @@ export function voteForOldLog({ observer, writes }: LabCluster): Cause | undefin
     return {
       rule: "leader-is-complete",
       rpcs: [rpc],
-      text: `${rpc.to} gave its vote${inTerm(term)} to ${rpc.from}, whose log ${endOf(candidate)}, while its own ${endOf(voter)}. ${rpc.from} lacked ${missed.command}.`,
-      hint: `${isNamed ? "In" : "Send lastLogIndex and lastLogTerm with the request for a vote. Then, in"} the handler of ${route}, refuse a candidate whose last entry has a lower term than the node's own, or the same term and a lower index.`,
+      text: `${rpc.to} voted${inTerm(term)} for ${rpc.from}, whose log ${endOf(candidate)}, while its own ${endOf(voter)}. ${rpc.from} was missing ${missed.command}.`,
+      hint: `${isNamed ? "In" : "Send lastLogIndex and lastLogTerm with the vote request. Then, in"} the ${route} handler, reject a candidate whose last entry has a lower term than the node's own, or the same term and a lower index.`,
     };
   }
   return undefined;
@@ -135,5 +135,5 @@ export function voteForOldLog({ observer, writes }: LabCluster): Cause | undefin
 function endOf(sample: Sample): string {
   const term = sample.log?.at(-1)?.term ?? null;
   if (logEnd(sample) === 0) return "is empty";
-  return `ends at ${logEnd(sample) - 1}${term === null ? "" : ` (term ${term})`}`;
+  return `ends at index ${logEnd(sample) - 1}${term === null ? "" : ` (term ${term})`}`;
 }

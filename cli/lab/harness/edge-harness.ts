@@ -107,7 +107,7 @@ async function startWrangler(cwd: string, port: number, events: HarnessEvents): 
   const problem = await Promise.race([
     ready.promise,
     tree.ended,
-    sleep(READY_WITHIN_MS, "it took too long", { ref: false }),
+    sleep(READY_WITHIN_MS, "timed out", { ref: false }),
   ]);
   if (problem === null) return tree;
   tree.signal("SIGKILL");
@@ -123,7 +123,7 @@ function findWrangler(): string {
   } catch (cause) {
     throw new RaftLiteError(
       "no-wrangler",
-      "--edge needs wrangler: docs/start/lab.md has the line that installs it",
+      "--edge requires wrangler; see docs/start/lab.md for the install command",
       {
         cause,
       },

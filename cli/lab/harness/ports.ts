@@ -41,7 +41,7 @@ export async function reservePorts(count: number): Promise<ReservedPorts> {
     if (tokens.length === count) return { ports, release };
     release();
   }
-  throw new Error(`found no ${count} free ports`);
+  throw new Error(`cannot find ${count} free ports`);
 }
 
 function firstEphemeralPort(): number {

@@ -62,7 +62,8 @@ export const EXAMPLE_TEMPLATE = `${PYTHON} node.py --id {id} --port {port} --pee
  * Throws a usage error for an empty template.
  */
 export function readTemplate(template: string, form?: PeerForm): (place: NodePlace) => string {
-  if (template.trim() === "") throw usageError(`--cmd is empty: write e.g. "${EXAMPLE_TEMPLATE}"`);
+  if (template.trim() === "")
+    throw usageError(`--cmd is empty; pass a command such as "${EXAMPLE_TEMPLATE}"`);
   return (place) =>
     template.replace(/(?<!\$)\{([a-z-]+)\}/g, (whole, name: string) => {
       const named = PEER_FORMS.find(({ placeholder }) => placeholder === name);
@@ -75,7 +76,6 @@ export function templateNotes(template: string): string[] {
   const notes: string[] = [];
   if (!template.includes("{port}"))
     notes.push("The command has no {port}, so a node cannot know which port to listen on.");
-  if (formOf(template) === null)
-    notes.push("The command has no {peers}, so a node cannot know where the others are.");
+  if (formOf(template) === null) notes.push("The command has no {peers}, so a node cannot find its peers.");
   return notes;
 }

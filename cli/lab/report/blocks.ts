@@ -1,7 +1,7 @@
 import { printable } from "../../../shared/text/printable.ts";
 import { ASK_EVERY_MS } from "../cluster/observer.ts";
 import type { Failure, LabResult, ScenarioResult } from "../cluster/result.ts";
-import { OWN_PROGRAMS } from "../cluster/result.ts";
+import { OWN_PROGRAMS, RESULT_WORDS } from "../cluster/result.ts";
 import type { Exchange } from "../evidence/exchange.ts";
 import type { Line, RolePhase } from "../evidence/journal.ts";
 import { logText, seconds } from "../evidence/words.ts";
@@ -28,8 +28,8 @@ export interface OverviewRow {
   readonly heading: string | null;
 }
 
-const EXCHANGES_TITLE = "The last relevant requests and replies";
-const POLLING_NOTE = `The lab paused ${ASK_EVERY_MS} ms between polls of each node, so times may be late by that much, and shorter states may be missing.`;
+const EXCHANGES_TITLE = "Last relevant requests and replies";
+const POLLING_NOTE = `The lab waited ${ASK_EVERY_MS} ms between polls of each node, so times may be late by that much, and shorter-lived states may be missing.`;
 
 const text = (sentence: string): ReportBlock => ({ type: "text", text: sentence });
 const labelled = ([label, part]: [string, string]): ReportBlock => ({ type: "text", label, text: part });
@@ -42,7 +42,7 @@ export function reportBlocks(lab: LabResult): ReportBlock[] {
     { type: "heading", level: 1, text: `Raft lab report: ${verdict}` },
     { type: "byline", name, text: `${program}, run on ${date.slice(0, 10)} at ${date.slice(11, 16)} UTC` },
     ...(failed ? firstFailure(failed) : [labelled(["Result", summary])]),
-    ...linesBlock("The program's last lines", lastLines.map(lineText)),
+    ...linesBlock("Last lines of program output", lastLines.map(lineText)),
     { type: "overview", rows: scenarios.map(overviewRow) },
     ...(failed ? [labelled(["Result", summary])] : []),
     ...accountBlocks(lab),
@@ -84,7 +84,7 @@ function instanceBlocks({ instances }: LabResult): ReportBlock[] {
     one.privateAddress,
     one.url,
   ]);
-  return [table(["Node", "Instance", "Type", "Zone", "Private address", "For clients"], rows)];
+  return [table(["Node", "Instance", "Type", "Zone", "Private address", "Client URL"], rows)];
 }
 
 /** The unchecked rules qualify the pass of a tested program. Without `--cmd`, the lab only demonstrates Raft Lite. */
@@ -101,7 +101,7 @@ export function coverageLine({ unchecked }: LabResult): string {
 function uncheckedBlocks({ unchecked }: LabResult): ReportBlock[] {
   return [
     { type: "heading", level: 2, text: "Unchecked rules" },
-    text("This run has not confirmed these rules of the Raft paper's Figure 2:"),
+    text("This run did not check these rules from Figure 2 of the Raft paper:"),
     { type: "list", items: unchecked },
   ];
 }
@@ -113,7 +113,7 @@ function firstFailure({ number, title, failure }: ScenarioResult): ReportBlock[]
       `First failure, in ${number}. ${title} (${code})`,
       cause === null ? evidence : `${evidence}. ${cause}`,
     ]),
-    labelled(["Where to look", hint]),
+    labelled(["Hint", hint]),
     ...linesBlock(EXCHANGES_TITLE, exchangeLines(exchanges)),
   ];
 }
@@ -123,12 +123,12 @@ function linesBlock(title: string, lines: readonly string[]): ReportBlock[] {
 }
 
 export function headingOf({ number, title, result }: ScenarioResult): string {
-  return `${number}. ${title}: ${result}`;
+  return `${number}. ${title}: ${RESULT_WORDS[result]}`;
 }
 
 function overviewRow(scenario: ScenarioResult): OverviewRow {
   const { number, title, result, failure, sentences } = scenario;
-  const leftOut = result === "left out" ? (sentences[0] ?? "").replace(/^Left out, because /, "") : "";
+  const leftOut = result === "left out" ? (sentences[0] ?? "").replace(/^Skipped because /, "") : "";
   return {
     name: `${number}. ${title}`,
     result,
@@ -148,12 +148,9 @@ function scenarioBlocks(scenario: ScenarioResult, { timeline, instances }: LabRe
     ...sentences.map(text),
   ];
   const transcript = [
-    ...linesBlock("The nodes' start lines", startLines),
-    ...linesBlock("What the lab did, as curl commands with their replies", steps.flatMap(stepLines)),
-    ...linesBlock(
-      instances ? "What the nodes printed" : "What the lab did, and what the nodes printed",
-      lines.map(lineText),
-    ),
+    ...linesBlock("Start commands", startLines),
+    ...linesBlock("Lab actions as curl commands, with responses", steps.flatMap(stepLines)),
+    ...linesBlock(instances ? "Node output" : "Lab actions and node output", lines.map(lineText)),
   ];
   if (result === "left out") return [...intro, ...transcript];
   const rows = nodes.map(({ id, state, term, commitIndex, log }) =>
@@ -209,6 +206,6 @@ export function failureParts(failure: Failure | null): [label: string, text: str
     ["Evidence", failure.evidence],
     ...(failure.cause === null ? [] : [["Cause", failure.cause] as [string, string]]),
     ["Rule", `${failure.rule} Raft paper, ${failure.section}.`],
-    ["Where to look", failure.hint],
+    ["Hint", failure.hint],
   ];
 }

@@ -76,7 +76,7 @@ function inReportDirectory(out: string, write: () => void): void {
     const { code, message } = cause as NodeJS.ErrnoException;
     throw new RaftLiteError(
       "report-unwritable",
-      `cannot write the report to ${out} (${code ?? message}): name another directory with --out`,
+      `cannot write the report to ${out} (${code ?? message}): use --out to choose another directory`,
       { cause },
     );
   }

@@ -1,4 +1,5 @@
 import { printable } from "../../../shared/text/printable.ts";
+import { RESULT_WORDS } from "../cluster/result.ts";
 import { escapeHtml, htmlPage } from "../evidence/words.ts";
 import type { OverviewRow, ReportBlock } from "./blocks.ts";
 
@@ -57,7 +58,7 @@ function blockHtml(block: ReportBlock): string {
       const rows = block.rows.map(({ name, result, why, heading }) => {
         const link =
           heading === null ? escapeHtml(name) : `<a href="#${anchorOf(heading)}">${escapeHtml(name)}</a>`;
-        const cells = [`<td>${link}</td>`, tag("td", MARKS[result] + result), tag("td", why)];
+        const cells = [`<td>${link}</td>`, tag("td", MARKS[result] + RESULT_WORDS[result]), tag("td", why)];
         return `<tr class="${anchorOf(result)}">${cells.slice(0, columns.length).join("")}</tr>`;
       });
       return `<table class="overview"><tr>${head}</tr>\n${rows.join("\n")}</table>`;
@@ -95,7 +96,7 @@ function blockMarkdown(block: ReportBlock): string[] {
     case "overview": {
       const rows = block.rows.map(({ name, result, why, heading }) => [
         heading === null ? name : `[${name}](#${anchorOf(heading)})`,
-        result === "failed" ? `**${MARKS.failed}failed**` : MARKS[result] + result,
+        result === "failed" ? `**${MARKS.failed}failed**` : MARKS[result] + RESULT_WORDS[result],
         escapeMarkdown(why),
       ]);
       const head = overviewHead(block.rows);

@@ -43,8 +43,8 @@ export function timelinePicture(
     });
   });
   const ticks = roundTicks(fromMs, toMs).map((ms) => axisLabel(xOf(ms), `${ms / 1000} s`));
-  const bar = timeline.some(({ isCutOff }) => isCutOff) ? " A black bar means cut off." : "";
-  const caption = `Roles over time, with their terms. L: leader, F: follower, C: candidate.${bar}`;
+  const bar = timeline.some(({ isCutOff }) => isCutOff) ? " A black bar marks an isolated node." : "";
+  const caption = `Roles and terms over time. L: leader, F: follower, C: candidate.${bar}`;
   return picture(caption, ids, [...boxes, ...ticks]);
 }
 
@@ -79,7 +79,7 @@ export function logsPicture(nodes: readonly NodeResult[]): string {
     axisLabel(LEFT + at * column, `index ${first + at}`),
   );
   const caption =
-    "The logs at the end, each entry with its term. Filled entries are those that the node reports as committed.";
+    "Final logs, with the term of each entry. An entry is filled if the node reports it as committed.";
   return picture(
     caption,
     nodes.map(({ id }) => id),

@@ -14,10 +14,11 @@ export function scenarioLines(scenario: ScenarioResult): string[] {
 
 export function closingLines(lab: LabResult): string[] {
   const { notes, lastLines, summary } = lab;
-  const last = lastLines.length === 0 ? [] : ["The program's last lines:", ...lastLines.map(lineText), ""];
+  const last =
+    lastLines.length === 0 ? [] : ["Last lines of program output:", ...lastLines.map(lineText), ""];
   return [...last, ...(listsUnchecked(lab) ? [coverageLine(lab)] : []), ...notes, summary];
 }
 
 export function reportLine(out: string): string {
-  return `The report: ${join(out, "report.html")} and ${join(out, "report.md")}`;
+  return `Report: ${join(out, "report.html")} and ${join(out, "report.md")}`;
 }

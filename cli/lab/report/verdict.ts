@@ -1,6 +1,7 @@
 import { plural } from "../../../shared/text/plural.ts";
 import type { LabEvidence, LabFindings } from "../cluster/findings.ts";
 import type { LabResult, ScenarioResult } from "../cluster/result.ts";
+import { RESULT_WORDS } from "../cluster/result.ts";
 import type { PaperRule } from "./figure-2.ts";
 import { FIGURE_2 } from "./figure-2.ts";
 
@@ -34,18 +35,17 @@ export function summaryOf(
   scenarios: readonly ScenarioResult[],
   { unseen, hasJudgedWrite }: LabFindings,
 ): string {
-  if (unseen !== null)
-    return `The program cannot be judged, because the lab never saw it run Raft: ${unseen.why}`;
+  if (unseen !== null) return `Cannot judge the program because the lab never saw it run Raft: ${unseen.why}`;
   const count = (result: ScenarioResult["result"]) => scenarios.filter((one) => one.result === result).length;
   const rest = (["left out", "not run"] as const).map((result) =>
-    count(result) > 0 ? `, ${count(result)} ${result}` : "",
+    count(result) > 0 ? `, ${count(result)} ${RESULT_WORDS[result]}` : "",
   );
-  const held = `${count("held")} of ${scenarios.length} scenarios held${rest.join("")}.`;
+  const held = `${count("held")} of ${scenarios.length} scenarios passed${rest.join("")}.`;
   if (verdict === "not judged") {
     const gap = hasJudgedWrite
-      ? 'the lab saw only the lengths of the logs. Show the entries as "log" in /status, with their commands as plain text'
-      : "the lab could not follow a write to the nodes";
-    const why = count("held") === 0 ? "no chosen scenario could be checked" : gap;
+      ? 'the lab saw only the log lengths. Include the entries as "log" in /status, with their commands as plain text'
+      : "the lab could not confirm that a write reached the nodes";
+    const why = count("held") === 0 ? "none of the selected scenarios could be checked" : gap;
     return `${held} Nothing failed, but the program cannot be judged: ${why}.`;
   }
   const failed = scenarios.filter(({ failure }) => failure !== null);

@@ -24,19 +24,19 @@ export const election: Scenario = {
     const startedMs = cluster.now;
     const leader = await foundCluster(cluster);
     yield await electionStory(cluster, leader);
-    yield `It was leader ${duration(electedAt(cluster, leader) - startedMs)} after the start. ${othersThan(leader.id).join(" and ")} stay followers as long as its heartbeats come.`;
+    yield `It became leader ${duration(electedAt(cluster, leader) - startedMs)} after startup. ${othersThan(leader.id).join(" and ")} remain followers while they receive its heartbeats.`;
   },
 };
 
 export const replication: Scenario = {
   name: "replication",
   about: [],
-  question: "A client sends a write to the leader. When is it committed, and who has it?",
-  withoutWrites: "Does the leader take a command?",
+  question: "A client sends a write to the leader. When is it committed, and which nodes have it?",
+  withoutWrites: "Does the leader accept a command?",
   async *run(cluster) {
     const { command, leader, tookMs, answer } = await cluster.neededWrite("x", 5);
-    yield `${leader.id} took ${command} at POST ${cluster.findings.sender.route}${inTerm(leader.term)}, and confirmed it after ${duration(tookMs)}. A leader appends a write, sends it to the followers by AppendEntries, and commits it when a majority has it.`;
-    yield `${leader.id} answered ${answer}.`;
+    yield `${leader.id} accepted ${command} at POST ${cluster.findings.sender.route}${inTerm(leader.term)} and acknowledged it after ${duration(tookMs)}. A leader appends a write, sends it to the followers with AppendEntries, and commits it once a majority has it.`;
+    yield `${leader.id} responded with ${answer}.`;
     yield agreement(cluster, await cluster.converge());
     requireSeenWrites(cluster);
   },
@@ -51,14 +51,14 @@ export const leaderFailure: Scenario = {
     cluster.showStatuses();
     const crashedMs = cluster.now;
     await cluster.crash(old.id);
-    yield `${old.id}, the leader${inTerm(old.term)}, was crashed.`;
+    yield `The lab killed ${old.id}, the leader${inTerm(old.term)}.`;
     const leader = await cluster.leader();
     cluster.electionTook(electedAt(cluster, leader) - crashedMs);
     yield `There was no leader for ${duration(cluster.findings.electionMs)}. ${await electionStory(cluster, leader, old.id)}`;
     yield DECIDED;
     const write = await cluster.write("y", 10);
     await cluster.converge();
-    if (write) yield `${write.leader.id} committed ${write.command}: two nodes of three are enough.`;
+    if (write) yield `${write.leader.id} committed ${write.command}: two nodes out of three are enough.`;
     yield* untilSeen(cluster, async function* (round) {
       const winner = round === 0 ? leader : await electAgain(cluster, []);
       if (winner === null) return false;
@@ -87,14 +87,14 @@ export const followerFailure: Scenario = {
   name: "follower-failure",
   about: ["catches-up", "logs-match"],
   question: "A follower crashes and misses a write. Do writes continue, and does the follower catch up?",
-  withoutWrites: "A follower crashes. Does the leader stay, and does the follower follow it again?",
+  withoutWrites: "A follower crashes. Does the leader keep its role, and does the follower rejoin?",
   async *run(cluster, program) {
     const old = IDS.find((id) => cluster.observer.journal.phaseOf(id).state === "Down");
-    if (old !== undefined) yield `First the old leader ${old} was started again.`;
+    if (old !== undefined) yield `First, the lab restarted the old leader, ${old}.`;
     const leader = await (old === undefined ? cluster.converge() : comeBack(cluster, program, old));
     const follower = othersThan(leader.id).find((id) => id !== old)!;
     await cluster.crash(follower);
-    yield `The follower ${follower} was crashed.`;
+    yield `The lab killed follower ${follower}.`;
     const write = await cluster.write("z", 20);
     const now = await cluster.converge();
     if (write) yield `${write.leader.id} committed ${write.command} without it.`;
@@ -104,8 +104,8 @@ export const followerFailure: Scenario = {
     requireSeenWrites(cluster);
     const later = `${duration(cluster.now - startedMs)} later`;
     yield write
-      ? `${follower} was started again, and had caught up ${later}. A leader keeps calling a follower, and sends every entry after the last one that they share.`
-      : `${follower} was started again, and followed the leader ${later}.`;
+      ? `${follower} was restarted and had caught up ${later}. A leader keeps retrying a follower and sends every entry after the last one they have in common.`
+      : `${follower} was restarted and was following the leader ${later}.`;
     if (old === undefined || program.isOwn) return;
     yield* untilSeen(cluster, async function* (round) {
       if (round > 0) {
@@ -113,7 +113,7 @@ export const followerFailure: Scenario = {
         await cluster.crash(id);
         await cluster.converge();
         await comeBack(cluster, program, id);
-        yield `The leader ${id} was crashed, and was started again after the next election.`;
+        yield `The lab killed leader ${id} and restarted it after the next election.`;
       }
       return hasSeen(cluster, hasSeen(cluster, "term") && "term adopted");
     });
@@ -148,12 +148,12 @@ async function comeBack(cluster: LabCluster, program: Program, id: string): Prom
 export const reads: Scenario = {
   name: "reads",
   about: [],
-  question: "Do all nodes hold the same log?",
+  question: "Do all nodes have the same log?",
   async *run(cluster, { isOwn }) {
     // Make sure that there is a write, so that this scenario does not depend on earlier ones.
     if (cluster.writes.length === 0) await cluster.write("x", 5);
     const leader = await cluster.converge();
-    if (!leader.log?.length) throw new LeftOut("the lab sees no entries");
+    if (!leader.log?.length) throw new LeftOut("the lab cannot see any log entries");
     yield agreement(cluster, leader);
     if (!isOwn) return;
     if (!cluster.writes.some(({ command }) => command === "SET z=20")) await cluster.write("z", 20);
@@ -162,21 +162,21 @@ export const reads: Scenario = {
       if (result !== "20")
         throw new LabViolation(
           outcome === "failed" ? "serves" : "keeps-committed",
-          `${id} answered GET z with ${text}`,
+          `${id} responded to GET z with ${text}`,
           { node: id, exchange },
         );
     }
-    yield "GET z gave 20 at every node. Before a read, the leader asks a majority whether it still leads.";
+    yield "GET z returned 20 on every node. Before serving a read, the leader confirms with a majority that it is still the leader.";
   },
 };
 
 export const powerFailure: Scenario = {
   name: "restart",
   about: ["survives-restart"],
-  question: "All three crash at once. Is every committed write still there?",
-  withoutWrites: "All three crash at once. Do they remember their terms?",
+  question: "All three nodes crash at once. Is every committed write still there?",
+  withoutWrites: "All three nodes crash at once. Do they remember their terms?",
   obstacle: (_, { isInMemory }) =>
-    isInMemory && "the lab was run with --in-memory, which allows a node to forget",
+    isInMemory && "the lab was run with --in-memory, which allows a node to lose its state on restart",
   async *run(cluster, program) {
     yield* untilSeen(cluster, (round) => crashAll(cluster, program, round));
   },
@@ -193,14 +193,14 @@ async function* crashAll(cluster: LabCluster, program: Program, round: number): 
   await Promise.all(IDS.map((id) => cluster.crash(id)));
   cluster.loss = null;
   const started = await restart(cluster, IDS, program);
-  yield "All nodes were crashed and started again.";
+  yield "The lab killed and restarted all nodes.";
   if (cluster.loss) throw cluster.loss;
   // A candidate has raised its term since the start, and so no longer shows the term that it had saved.
   const showsTerm = hasSeen(cluster, "term");
   if (showsTerm && started.some(({ role }) => role !== "Candidate")) findings.evidence.add("term restored");
   if (last !== null && isSameTerm && hasSeen(cluster, "log")) findings.evidence.add("log restored");
   if (cluster.writes.length > 0 && log?.length && !isLogInferred)
-    yield "Each had all committed writes before it could ask another node, so they were on its own disk.";
+    yield "Each node had all committed writes before it could contact a peer, so it loaded them from its own disk.";
   yield await electionStory(cluster, await cluster.leader());
   const write = await cluster.write(keyIn(round, "end"), 1);
   const leader = await cluster.converge();
@@ -210,9 +210,9 @@ async function* crashAll(cluster: LabCluster, program: Program, round: number): 
 }
 
 function agreement({ findings }: LabCluster, { log, commitIndex, isLogInferred }: Sample): string {
-  if (isLogInferred && log !== null) return `By their calls, all nodes have ${logText(log)}.`;
+  if (isLogInferred && log !== null) return `Based on their RPCs, all nodes have ${logText(log)}.`;
   const isCommitSame = commitIndex !== null && !findings.hasCommitLag;
   const shown = [log && `the log ${logText(log)}`, isCommitSame && `commitIndex ${commitIndex}`];
   const text = shown.filter(Boolean).join(" and ");
-  return text === "" ? "The lab cannot see the nodes' logs." : `All nodes show ${text}.`;
+  return text === "" ? "The lab cannot see the nodes' logs." : `All nodes report ${text}.`;
 }

@@ -13,16 +13,16 @@ const LINES_WITHIN_MS = 200;
 const EARLY_CAUSES = [
   [
     "is gone: its port refuses",
-    "It found the old leader's port closed, and asked for votes without waiting for its election timeout.",
+    "It found the old leader's port closed and requested votes without waiting for its election timeout.",
   ],
-  ["hands over", "The old leader was stopping, and asked it to take over at once."],
+  ["hands over", "The old leader was shutting down and asked it to take over immediately."],
   [
     "No listed node has a cluster yet",
-    "All nodes had answered and none had a cluster, so it asked for votes without waiting for its election timeout.",
+    "All nodes had responded and none belonged to a cluster yet, so it requested votes without waiting for its election timeout.",
   ],
 ] as const;
 const TIMEOUT =
-  "It heard no heartbeat for its election timeout. That timeout is random, so that one node asks for votes before the others.";
+  "It received no heartbeat within its election timeout, which is randomized so that one node requests votes before the others.";
 
 /** When the lab first saw this node as the leader. */
 export function electedAt({ observer }: LabCluster, { id, term }: Sample): number {
@@ -64,8 +64,8 @@ export function electionText(
         );
   const votes =
     voters.length === 0
-      ? `It needed the vote of ${others.join(" or ")} as well as its own; the lab could not see which node voted for it.`
-      : `The vote of ${voters.join(" and ")} and its own made a majority of the ${IDS.length} nodes.`;
+      ? `It needed a vote from ${others.join(" or ")} in addition to its own; the lab could not see which node voted for it.`
+      : `It got ${voters.length === 1 ? "a vote" : "votes"} from ${voters.join(" and ")} and voted for itself, giving it a majority of the ${IDS.length} nodes.`;
   return `${id} won the election${inTerm(term)}. ${why} ${votes}`;
 }
 

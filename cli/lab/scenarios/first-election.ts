@@ -57,7 +57,7 @@ async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise
   if (traffic.isAny) {
     if (await observer.until(isReached, waitTimeoutMs)) return;
     throw new NoRpcs(
-      "the program has no GET /status, and the lab cannot read its calls as RequestVote and AppendEntries in JSON",
+      "the program has no GET /status, and the lab cannot parse its RPCs as RequestVote and AppendEntries in JSON",
     );
   }
   const hasStood = journal.phases.some(
@@ -70,7 +70,7 @@ async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise
     [...observer.last.values()].some(({ role }) => role !== "Follower")
   ) {
     throw new NoRpcs(
-      "no call of a node reached a peer. Check that the nodes call the addresses that the command gives them",
+      "no RPC reached a peer. Check that the nodes use the peer addresses passed on the command line",
       "silence",
     );
   }
@@ -80,27 +80,27 @@ async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise
     `no leader within ${seconds(cluster.now - sinceMs)}: no node became a candidate`,
     {
       cause: {
-        text: "No node called a peer.",
-        hint: "Look at the election timer: it must be started, and a follower that hears no leader must become a candidate. An exception may have ended its thread.",
+        text: "No node sent an RPC to a peer.",
+        hint: "Check the election timer: it must be started, and a follower that does not hear from a leader must become a candidate. An exception may have killed the timer's thread.",
       },
     },
   );
 }
 
 function noteGaps({ findings: { notes, testsOnlyElections } }: LabCluster, samples: readonly Sample[]): void {
-  const logs = "A log in this report has only the lab's writes that the node sent or accepted.";
+  const logs = "The logs in this report show only the lab's writes that each node sent or accepted.";
   if (samples.some(({ isRoleInferred }) => isRoleInferred)) {
     const roles =
-      "The program has no GET /status with a state, so the lab judged the calls between its nodes. A node that is cut off is not seen.";
+      "The program does not report a state at GET /status, so the lab inferred roles from the RPCs between nodes. It cannot observe an isolated node.";
     notes.add(testsOnlyElections ? roles : `${roles} ${logs}`);
     return;
   }
   if (samples.some(({ term }) => term === null))
-    notes.add('Left out, because /status has no "term": one leader in a term.');
+    notes.add('Skipped the check for one leader per term because /status has no "term".');
   if (testsOnlyElections) return;
   if (samples.some(({ isLogInferred }) => isLogInferred))
-    notes.add(`/status has no "log", so the lab judged the logs by the calls between the nodes. ${logs}`);
+    notes.add(`/status has no "log", so the lab inferred the logs from the RPCs between nodes. ${logs}`);
   if (samples.some(({ commitIndex }) => commitIndex === null)) {
-    notes.add('Left out, because /status has no "commitIndex": what the nodes call committed.');
+    notes.add('Skipped the check of committed entries because /status has no "commitIndex".');
   }
 }

@@ -23,7 +23,7 @@ export const partitionedFollower: Scenario = {
   name: "partitioned-follower",
   about: ["catches-up", "logs-match", "one-leader"],
   question:
-    "A follower runs, but no message reaches it. Does an election start, and what happens when the partition heals?",
+    "A follower is running, but no messages reach it. Does an election start, and what happens when the partition heals?",
   async *run(cluster) {
     /** For each follower that was cut off, whether it started an election. */
     const hasStood = new Map<string, boolean>();
@@ -31,7 +31,7 @@ export const partitionedFollower: Scenario = {
     if ([...hasStood.values()].includes(true) || !hasSeen(cluster, "term")) return;
     if (readsVotes(cluster))
       throw new LeftOut(
-        `${[...hasStood.keys()].join(" and ")} started no election in ${seconds(decisionMs(cluster))} without a leader. Check the election timer, or raise --patience`,
+        `${[...hasStood.keys()].join(" and ")} did not start an election after ${seconds(decisionMs(cluster))} without a leader. Check the election timer, or increase --patience`,
       );
     cluster.findings.hasPreVote = true;
   },
@@ -45,7 +45,7 @@ async function* cutFollowerOff(cluster: LabCluster, hasStood: Map<string, boolea
   const showsTerm = !leader.isRoleInferred && leader.term !== null;
   const cutMs = cluster.now;
   await cluster.isolate([id]);
-  yield `The follower ${id} was cut off from both other nodes.`;
+  yield `The lab isolated follower ${id} from the other two nodes.`;
   try {
     // An election that began before the cut may have got a real vote, so wait for a later one.
     await observer.until(() => true);
@@ -69,18 +69,18 @@ async function* cutFollowerOff(cluster: LabCluster, hasStood: Map<string, boolea
     }
     if (!alone.isRoleInferred)
       yield alone.role === "Follower" && alone.term === leader.term
-        ? `${id} started no election, and stayed a follower${inTerm(alone.term)}. That is what pre-vote does: a node raises its term only if a majority would vote for it.`
-        : `${id} heard no heartbeat and started elections, the last${inTerm(alone.term)}. It won none: its own vote is not a majority.`;
+        ? `${id} did not start an election and remained a follower${inTerm(alone.term)}. With pre-vote, a node increments its term only if a majority would vote for it.`
+        : `${id} received no heartbeats and started elections, most recently${inTerm(alone.term)}. It could not win, because its own vote is not a majority.`;
     cluster.showStatuses();
     const healedMs = cluster.now;
     const after = await cluster.heal(id);
     checkElected(cluster, id, cutMs);
     if (write && hasRefusedLeader(cluster, id, healedMs)) findings.evidence.add("gap refused");
     requireSeenWrites(cluster);
-    const healed = `When the partition healed, ${id} ${write ? "caught up" : "took part again"}.`;
+    const healed = `When the partition healed, ${id} ${write ? "caught up" : "rejoined"}.`;
     yield after.term === leader.term && after.id === leader.id
-      ? `${healed} ${leader.id} stayed the leader${inTerm(after.term)}.`
-      : `${healed} A higher term had made ${leader.id} step down, and ${after.id} was elected${inTerm(after.term)}.`;
+      ? `${healed} ${leader.id} remained the leader${inTerm(after.term)}.`
+      : `${healed} A higher term forced ${leader.id} to step down, and ${after.id} was elected${inTerm(after.term)}.`;
     // With pre-vote the node keeps its term, so no new leader probes its log.
     const isSilent = hasStood.size > 1 && ![...hasStood.values()].includes(true);
     if (findings.hasPreVote || (showsTerm && isSilent)) return true;
@@ -112,11 +112,11 @@ async function awaitNextElection(cluster: LabCluster, id: string, term: number):
   }
   const cause = {
     text: "After a split vote, such candidates would wait for each other forever.",
-    hint: "The election timer must also run while a node is a candidate. At each timeout, raise the term and request votes again.",
+    hint: "The election timer must also run while a node is a candidate. On each timeout, increment the term and request votes again.",
   };
   throw new LabViolation(
     "elects-leader",
-    `${id} lost the election${inTerm(term)}, and started no other within ${seconds(limitMs)}`,
+    `${id} lost the election${inTerm(term)} and did not start another within ${seconds(limitMs)}`,
     { node: id, cause },
   );
 }
@@ -134,7 +134,7 @@ function checkNotLeading(cluster: LabCluster, id: string, cutMs: number): void {
   if (alone.role === "Leader" && !othersKnowTerm) {
     throw new LabViolation(
       "one-leader",
-      `leader without a majority: ${id} leads${inTerm(alone.term)} at ${seconds(alone.atMs)}, although it cannot reach another node`,
+      `leader without a majority: ${id} is the leader${inTerm(alone.term)} at ${seconds(alone.atMs)}, although it cannot reach any other node`,
       { node: id },
     );
   }
@@ -150,7 +150,7 @@ function checkElected({ observer: { safety, traffic } }: LabCluster, id: string,
     if (leader.id !== id || leader.atMs < cutMs || traffic.votesFor(id, term).length > 0) continue;
     throw new LabViolation(
       "one-leader",
-      `leader without a majority: ${id} leads${inTerm(term)} at ${seconds(leader.atMs)} without the vote of another node`,
+      `leader without a majority: ${id} is the leader${inTerm(term)} at ${seconds(leader.atMs)} without a vote from any other node`,
       { node: id },
     );
   }

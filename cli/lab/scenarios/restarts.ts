@@ -92,7 +92,7 @@ function firstRequest({ observer: { traffic } }: LabCluster, id: string): Exchan
 }
 
 function lossOf(cluster: LabCluster, before: Sample, after: Sample): LabViolation | null {
-  const back = `in a restart: ${after.id} came back at ${seconds(after.atMs)}`;
+  const back = `on restart: ${after.id} came back up at ${seconds(after.atMs)}`;
   const details = {
     node: after.id,
     exchange: after.isRoleInferred
@@ -103,7 +103,7 @@ function lossOf(cluster: LabCluster, before: Sample, after: Sample): LabViolatio
     ({ command }) => (indexOf(before, command) ?? -1) >= after.logStart && indexOf(after, command) === null,
   );
   if (lost !== undefined) {
-    const how = lost.leader.id === after.id ? "taken as the leader" : "received as a follower";
+    const how = lost.leader.id === after.id ? "accepted as the leader" : "received as a follower";
     return new LabViolation(
       "survives-restart",
       `committed entries lost ${back} without ${lost.command}, which it had ${how}. Its log is ${logText(after.log ?? [])}`,
@@ -113,19 +113,19 @@ function lossOf(cluster: LabCluster, before: Sample, after: Sample): LabViolatio
   if (after.logLength !== null && after.logLength < (before.logLength ?? 0)) {
     return new LabViolation(
       "survives-restart",
-      `entries lost ${back} with ${after.logLength} entries, and had ${before.logLength}`,
+      `entries lost ${back} with ${after.logLength} entries, but previously had ${before.logLength}`,
       details,
     );
   }
   if (!hasLostTerm(cluster, before, after)) return null;
   return new LabViolation(
     "survives-restart",
-    `term lost ${back}${inTerm(after.term)}, and was${inTerm(before.term)}`,
+    `term lost ${back}${inTerm(after.term)}, but was previously${inTerm(before.term)}`,
     {
       ...details,
       cause: {
         text: "A node that forgets its term can vote in that term again.",
-        hint: "Save currentTerm and votedFor whenever one of them changes, before the node answers, and load both at the start. If the course does not ask for a disk, run the lab with --in-memory.",
+        hint: "Save currentTerm and votedFor whenever either changes, before the node responds, and load both at startup. If the course does not require persistence, run the lab with --in-memory.",
       },
     },
   );

@@ -71,7 +71,7 @@ export function nodeResult(
   const end = observer.safety.committedEnd(sample);
   if (end === null && sample.commitIndex !== null && !sample.isLogInferred && !testsOnlyElections) {
     notes.add(
-      "Left out, because commitIndex counts entries that the log does not show: which entries the nodes report as committed.",
+      "Skipped the check of committed entries because commitIndex counts entries that the log does not show.",
     );
   }
   const log = entriesOf(sample).map(([index, entry]) => ({

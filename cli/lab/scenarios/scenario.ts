@@ -96,7 +96,7 @@ export function candidacies({ observer: { journal, traffic } }: LabCluster, id: 
  */
 export function requireSeenWrites({ writes, findings }: LabCluster): void {
   if (writes.length > 0 && !findings.hasJudgedWrite)
-    throw new LeftOut("the lab sees neither in /status nor in the calls which nodes have a write");
+    throw new LeftOut("the lab cannot tell from /status or from the RPCs which nodes have a write");
 }
 
 /** Waits until a node has a term above `term`. false: it has not raised its term in that time. */
@@ -117,7 +117,7 @@ export async function electAgain(cluster: LabCluster, cutOff: readonly string[])
   const { id, term } = await cluster.converge();
   if (term === null) return null;
   const follower = cluster.connectedIds.find((other) => other !== id)!;
-  cluster.did(`lets only the calls of ${follower} to ${id} pass`);
+  cluster.did(`allows only RPCs from ${follower} to ${id}`);
   await cluster.harness.openOnly?.([[follower, id]]);
   await passesTerm(
     cluster,

@@ -32,13 +32,14 @@ async function ifCommittedBeyond(log: SoloLog, count: number, finding: string): 
 
 export const LOG_CHECKS: Record<LogRule, Check<SoloLog>> = {
   "keeps-matching": {
-    expected: "Remove entries only from the first one whose term differs from the new entry at its index.",
-    cost: "The leader has counted the removed entry towards a majority, so an acknowledged write can be lost.",
+    expected:
+      "Truncate the log only at the first entry whose term differs from that of the new entry at the same index.",
+    cost: "The leader has counted the removed entry toward a majority, so an acknowledged write can be lost.",
     async run(log) {
       const length = await lengthAfterRepeat(log, ["x", "y"]);
       need(length <= 2, "A appended an entry twice");
       if (length === 2) return null;
-      return `A confirmed ${COMMANDS.x} and then ${COMMANDS.y}. After the first AppendEntries arrived again, A's next RequestVote showed that it had dropped ${COMMANDS.y}`;
+      return `A acknowledged ${COMMANDS.x} and then ${COMMANDS.y}. After the first AppendEntries arrived again, A's next RequestVote showed that it had dropped ${COMMANDS.y}`;
     },
   },
   "appends-once": {
@@ -52,8 +53,8 @@ export const LOG_CHECKS: Record<LogRule, Check<SoloLog>> = {
     },
   },
   "compares-last-terms": {
-    expected: "Refuse a candidate whose last entry has a lower term, however long its log is.",
-    cost: "A former leader with many uncommitted entries can be elected, and overwrites committed ones.",
+    expected: "Reject a candidate whose last entry has a lower term, however long its log is.",
+    cost: "A former leader with many uncommitted entries can be elected and overwrite committed ones.",
     async run(log) {
       const { node } = log;
       const { B, C } = node;
@@ -71,7 +72,7 @@ export const LOG_CHECKS: Record<LogRule, Check<SoloLog>> = {
       const term = node.laterTerm(B);
       if ((await log.ask(C, term)).isYes)
         return `A had committed ${COMMANDS.x} in term ${B.termAt(x)}. It then voted for C, whose log is longer but ends in term ${oldTerm}`;
-      retryUnless((await log.ask(B, term)).isYes, "A refused its vote to a candidate with the same log");
+      retryUnless((await log.ask(B, term)).isYes, "A did not vote for a candidate with the same log");
       return null;
     },
   },
@@ -95,15 +96,18 @@ export const LOG_CHECKS: Record<LogRule, Check<SoloLog>> = {
       // Let the last success arrive first, because it would set off the fault too early.
       await node.moreCalls(B, 1);
       await log.write("x");
-      const call = await node.until(`B did not get ${COMMANDS.x}`, () => held);
+      const call = await node.until(`B did not receive ${COMMANDS.x}`, () => held);
       const x = positionOf("x", B.log);
       node.shown.push(call);
       log.submit("y");
-      await node.until("A takes one write at a time", async () => !call.isOpen() || (await log.has("y")));
-      retryUnless(call.isOpen(), "A's call timed out before the second write");
+      await node.until(
+        "A accepts only one write at a time",
+        async () => !call.isOpen() || (await log.has("y")),
+      );
+      retryUnless(call.isOpen(), "A's RPC timed out before the second write");
       retryUnless(
         (await log.committed()).count < x,
-        `A committed ${COMMANDS.x} before any peer confirmed it`,
+        `A committed ${COMMANDS.x} before any peer acknowledged it`,
       );
       delay.resolve();
       await node.until(`A did not commit ${COMMANDS.x}`, async () => (await log.committed()).count >= x);
@@ -114,8 +118,8 @@ export const LOG_CHECKS: Record<LogRule, Check<SoloLog>> = {
   },
   "commits-own-term": {
     expected:
-      "Raise commitIndex only to an entry of the current term. Earlier entries are committed with it.",
-    cost: "A node with a newer last entry can still be elected, and overwrites the committed entry (Figure 8).",
+      "Advance commitIndex only to an entry from the current term. Earlier entries are committed with it.",
+    cost: "A node with a newer last entry can still be elected and overwrite the committed entry (Figure 8).",
     async run(log) {
       const { node } = log;
       const { B, C } = node;
@@ -127,7 +131,7 @@ export const LOG_CHECKS: Record<LogRule, Check<SoloLog>> = {
       await log.append(B, middle, 0, 0);
       B.log.push(log.entry("y", middle, 1));
       const term = (await node.elect(C, middle)).rpc.term!;
-      need((await log.committed()).count === 0, `A committed ${COMMANDS.x} before any peer confirmed it`);
+      need((await log.committed()).count === 0, `A committed ${COMMANDS.x} before any peer acknowledged it`);
       const hasNewEntry = ({ rpc }: NodeCall): boolean => rpc.entries.some((entry) => entry.term! >= term);
       const hasOldEntry = (call: NodeCall): boolean =>
         call.to === C && C.fits(call) && positionOf("x", rawEntries(call)) > 0;
@@ -139,37 +143,37 @@ export const LOG_CHECKS: Record<LogRule, Check<SoloLog>> = {
       need(!hasNewEntry(call), "A sends old entries only together with a no-op");
       node.shown.push(call);
       await node.moreCalls(C, 3);
-      const finding = `A appended ${COMMANDS.x} in term ${oldTerm}, and B led term ${middle} without it. As leader of term ${term}, A copied the entry to C and committed it, although no entry of term ${term} was on a majority`;
+      const finding = `A appended ${COMMANDS.x} in term ${oldTerm}, and B was the leader of term ${middle} without it. As leader of term ${term}, A copied the entry to C and committed it, although no entry from term ${term} was on a majority`;
       return await ifCommittedBeyond(log, 0, finding);
     },
   },
   "limits-commit": {
     expected:
-      "Raise commitIndex to the lower of leaderCommit and the index of the last entry that this request confirms.",
+      "Advance commitIndex to the lower of leaderCommit and the index of the last entry that this request confirms.",
     cost: "The follower applies an entry that the leader is about to replace, so the state machines diverge.",
     async run(log) {
       const { node } = log;
       const { B } = node;
       need(!log.sendsWholeLog, "every AppendEntries confirms the whole log");
-      need(log.statusBase !== null, "/status has no commitIndex that counts the entries");
+      need(log.statusBase !== null, "/status has no commitIndex that matches the number of entries");
       await node.elect(B);
       const x = await log.replicate("x", B);
       B.gets = PRE_VOTES;
       node.shown = [];
       log.submit("y");
       await node.until(`A did not append ${COMMANDS.y}`, () => log.has("y"));
-      need((await log.committed()).count <= x, `A committed ${COMMANDS.y} before any peer confirmed it`);
+      need((await log.committed()).count <= x, `A committed ${COMMANDS.y} before any peer acknowledged it`);
       const term = node.laterTerm(B);
       B.log.push(log.entry("x", term, x + 1));
       await log.append(B, term, x, x, x + 1);
       const finding = await ifCommittedBeyond(
         log,
         x,
-        `Only A had ${COMMANDS.y}. The new leader B had committed another entry at that index, and sent a heartbeat that confirmed the log up to the entry before. A committed ${COMMANDS.y}`,
+        `Only A had ${COMMANDS.y}. The new leader B had committed another entry at that index, and sent a heartbeat that confirmed the log up to the previous entry. A committed ${COMMANDS.y}`,
       );
       need(
         finding === null || log.sendsShortCalls,
-        "its leaders always send all committed entries, so the limit never applies",
+        "the program's leader always sends all committed entries, so the limit never applies",
       );
       return finding;
     },

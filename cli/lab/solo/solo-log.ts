@@ -13,7 +13,7 @@ export type WriteKey = "x" | "y";
 
 export const COMMANDS: Record<WriteKey, string> = { x: "SET x=1", y: "SET y=2" };
 
-const STALE_LOG = "the node starts with entries of an earlier run. Begin the command with cd {dir}";
+const STALE_LOG = "the node starts with entries from an earlier run. Start the command with cd {dir}";
 
 /** The position of a write among entries, from 1. 0 if it is absent. */
 export function positionOf(key: WriteKey, entries: readonly unknown[]): number {
@@ -137,7 +137,7 @@ export class SoloLog {
     await this.replicate("x", B);
     const y = await this.replicate("y", B);
     for (const key of ["x", "y"] as const) this.#learnEntry(key, await this.carrying(key));
-    const last = await node.until("leaderCommit does not count the committed entries", () =>
+    const last = await node.until("leaderCommit does not match the number of committed entries", () =>
       node.calls.find((call) => call.to === B && samples.position(call, "leaderCommit") === y),
     );
     await node.moreCalls(B, 2);
@@ -145,7 +145,7 @@ export class SoloLog {
     this.sendsWholeLog = positionOf("x", rawEntries(newest)) > 0;
     need(
       this.sendsWholeLog || samples.position(newest, "prevLogIndex") === y,
-      "prevLogIndex does not count the entries",
+      "prevLogIndex does not match the number of entries",
     );
     if (before !== null && (await node.status())?.commitIndex === before + y) this.statusBase = before;
     if (node.calls.findLast(({ to }) => to === C)?.rpc.type === "append") await node.moreCalls(C, 1);
@@ -205,7 +205,7 @@ export class SoloLog {
   }
 
   carrying(key: WriteKey): Promise<NodeCall> {
-    return this.node.until(`A sent no AppendEntries with ${COMMANDS[key]}`, () => {
+    return this.node.until(`A did not send an AppendEntries with ${COMMANDS[key]}`, () => {
       need(this.#sender.obstacle === null, "the lab found no way to send a command");
       return this.node.calls.find((call) => positionOf(key, rawEntries(call)) > 0);
     });
@@ -231,7 +231,9 @@ export class SoloLog {
   async replicate(key: WriteKey, peer: PlayedPeer): Promise<number> {
     peer.gets = ALL;
     await this.write(key);
-    return await this.node.until(`${peer.id} did not get ${COMMANDS[key]}`, () => positionOf(key, peer.log));
+    return await this.node.until(`${peer.id} did not receive ${COMMANDS[key]}`, () =>
+      positionOf(key, peer.log),
+    );
   }
 
   /** Returns how many entries the node has called committed, in /status or in a call, and the exchange that shows it. */

@@ -77,7 +77,7 @@ export class SoloNode {
   async restart(): Promise<void> {
     await this.#kill();
     // The shell may end before the node's own process has closed its port.
-    await this.until("A kept its port", async () => !(await this.#isListening()));
+    await this.until("A did not release its port", async () => !(await this.#isListening()));
     const { commandOf, journal } = this.place;
     const peers = [this.B, this.C].map(({ id, port }) => ({ id, address: `${LOCAL_HOST}:${port}` }));
     this.startLine = commandOf({ ...this.#ids[0], directory: this.#directory, peers });
@@ -87,7 +87,7 @@ export class SoloNode {
     void run.ended.then((how) => {
       if (this.#run === run) this.#exit = how;
     });
-    await this.until("A did not listen", () => this.#isListening());
+    await this.until("A did not start listening", () => this.#isListening());
   }
 
   async #isListening(): Promise<boolean> {
@@ -122,7 +122,7 @@ export class SoloNode {
     const delivery = to.gets(call);
     const reply = delivery === false ? null : to.respond(call);
     if (reply === null) return rejectRequest(await sleep(DROP_MS, request));
-    call.exchange = { ...exchange, reply: "(the lab held back the reply)" };
+    call.exchange = { ...exchange, reply: "(the lab withheld the reply)" };
     await delivery;
     const json = JSON.stringify(reply.body);
     const delay = delivery === true ? "" : `(delayed until ${(this.place.journal.now / 1000).toFixed(2)} s) `;
@@ -156,7 +156,7 @@ export class SoloNode {
 
   /** Waits for the first call of this type in a term above `term`. */
   callAbove(type: RpcRequest["type"], term = 0): Promise<NodeCall> {
-    return this.until(type === "append" ? "A did not become leader" : "A sent no RequestVote", () =>
+    return this.until(type === "append" ? "A did not become leader" : "A did not send a RequestVote", () =>
       this.calls.find(({ rpc }) => rpc.type === type && rpc.term! > term),
     );
   }
@@ -165,7 +165,7 @@ export class SoloNode {
   async moreCalls(peer: PlayedPeer, count: number): Promise<void> {
     const from = this.calls.length;
     const hasCalls = (): boolean => this.calls.slice(from).filter(({ to }) => to === peer).length >= count;
-    await this.until(`A stopped calling ${peer.id}`, hasCalls);
+    await this.until(`A stopped sending RPCs to ${peer.id}`, hasCalls);
   }
 
   /** Lets `voter` elect the node in a term above `term`. Returns the node's first AppendEntries. */
@@ -212,7 +212,7 @@ export class SoloNode {
     if (first.isYes) return first;
     await this.moreCalls(this.B, 1);
     const second = await this.ask(candidate, this.laterTerm(candidate));
-    need(second.isYes, "A refused its vote to a candidate with the same log");
+    need(second.isYes, "A did not vote for a candidate with the same log");
     return second;
   }
 

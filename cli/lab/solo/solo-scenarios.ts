@@ -18,8 +18,8 @@ import { SoloNode } from "./solo-node.ts";
 import { learnReplies, VOTE_CHECKS } from "./vote-checks.ts";
 
 const QUESTIONS: Record<SoloScenarioName, string> = {
-  "vote-rules": "Does a node follow the rules of voting when messages are late or repeated?",
-  "log-rules": "Does a node follow the rules of the log when messages are late or repeated?",
+  "vote-rules": "Does a node follow the voting rules when messages are delayed or duplicated?",
+  "log-rules": "Does a node follow the log rules when messages are delayed or duplicated?",
 };
 const ATTEMPTS = 3;
 const SHOWN_LINES = 15;
@@ -54,11 +54,12 @@ export async function runSoloScenario(
   const { findings } = cluster;
   const start = notRun(clusters, name);
   const excused = new Map<RuleKey, string>();
-  if (program.isInMemory) excused.set("saves-vote", "the program need not keep its state across a restart");
-  if (!names.includes("old-log")) excused.set("compares-last-terms", "scenario 9 was not chosen");
+  if (program.isInMemory)
+    excused.set("saves-vote", "the program is not required to keep its state across a restart");
+  if (!names.includes("old-log")) excused.set("compares-last-terms", "scenario 9 was not selected");
   const hasVotes = clusters.all.some(({ observer }) => observer.traffic.ofType("vote").length > 0);
   if (findings.hasElected && !hasVotes)
-    return leftOut(start, "the lab cannot read the program's RequestVote");
+    return leftOut(start, "the lab cannot parse the program's RequestVote");
 
   const { ports, release } = await reservePorts(3);
   let node = new SoloNode(await clusters.soloPlace(), ports);
@@ -143,9 +144,9 @@ function described({
   skipped,
 }: CheckResults): Pick<ScenarioResult, "result" | "sentences" | "failure" | "lines"> {
   const sentences = [
-    "The lab ran node A alone, and played B and C.",
+    "The lab ran node A alone and simulated B and C.",
     ...held.map((key) => `Confirmed ${key}: ${FIGURE_2[key].text}`),
-    ...skipped.map(([key, why]) => `Skipped ${key}, because ${why}.`),
+    ...skipped.map(([key, why]) => `Skipped ${key} because ${why}.`),
   ];
   if (broken.length === 0) return { result: "held", sentences, failure: null, lines: [] };
   const each = (text: (rule: BrokenRule) => string): string =>
@@ -154,7 +155,7 @@ function described({
     code: "breaks-rule",
     rules: broken.map(({ key }) => key),
     evidence: broken.map(({ key, finding }) => `${key}: ${finding}`).join(". "),
-    cause: `What this can cost a real cluster: ${each(({ cost }) => cost)}`,
+    cause: `Impact on a real cluster: ${each(({ cost }) => cost)}`,
     exchanges: broken.flatMap(({ exchanges }) => exchanges),
     rule: each(({ key }) => FIGURE_2[key].text),
     section: RULES["breaks-rule"].section,

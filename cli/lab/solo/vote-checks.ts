@@ -19,12 +19,12 @@ const LATE_VOTES = 3;
 /** Learns how the program responds to each RPC, by sending the node its own requests in the name of a peer. */
 export async function learnReplies(node: SoloNode): Promise<void> {
   const { B, C, samples } = node;
-  const { rpc } = await node.until("A sent no RequestVote that the lab can read", () =>
+  const { rpc } = await node.until("A did not send a RequestVote that the lab can parse", () =>
     node.calls.find((call) => call.rpc.type === "vote" || call.rpc.type === "pre-vote"),
   );
   if (rpc.type === "pre-vote") {
     const reply = await node.send(B, samples.requests.get("pre-vote")!, { term: rpc.term });
-    need(reply.isYes, "A refused a pre-vote to a candidate with the same log");
+    need(reply.isYes, "A rejected a pre-vote from a candidate with the same log");
     samples.add("yes", reply);
     await node.callAbove("vote");
   }
@@ -65,13 +65,13 @@ async function lateVote(
     vote = call;
     return delay.promise;
   };
-  const late = await node.until("A sent no RequestVote", () => vote);
+  const late = await node.until("A did not send a RequestVote", () => vote);
   const term = late.rpc.term!;
   node.shown = [late];
   const laterTerm = await meanwhile(term);
   if (!late.isOpen()) return undefined;
   delay.resolve();
-  const next = await node.until("A sent no more requests", () =>
+  const next = await node.until("A stopped sending requests", () =>
     node.calls.find(
       ({ rpc }) =>
         (rpc.type === "append" && rpc.term! > term) || (rpc.type === "vote" && rpc.term! > laterTerm),
@@ -79,7 +79,7 @@ async function lateVote(
   );
   if (next.rpc.type === "vote") return late.isAnswered ? null : undefined;
   node.shown.push(next);
-  return `B's vote for term ${term} arrived after A had moved on to term ${laterTerm}. A then sent AppendEntries in term ${next.rpc.term}, in which nobody had voted for it`;
+  return `B's vote for term ${term} arrived after A had moved on to term ${laterTerm}. A then sent AppendEntries in term ${next.rpc.term}, in which no peer had voted for it`;
 }
 
 /** Lets both peers refuse every call with a much higher term, until the node has adopted it. C has lost the election of `term`. */
@@ -89,37 +89,37 @@ async function refuseCalls(node: SoloNode, term: number, rpcName: string): Promi
   node.C.gets = ALL;
   for (let round = 0; round < ROUNDS; round++) {
     const from = node.calls.length;
-    const refused = await node.until("A stopped calling its peers", () =>
+    const refused = await node.until("A stopped sending RPCs to its peers", () =>
       node.calls.slice(from).find(({ isAnswered }) => isAnswered),
     );
     node.shown = [refused];
     await sleep(HANDLING_MS);
     const said = (await node.ask(node.C, term)).term ?? 0;
     if (said >= higher) return null;
-    need(said >= term && refused.rpc.type !== "pre-vote", "A did not tell its term");
+    need(said >= term && refused.rpc.type !== "pre-vote", "A did not report its term");
   }
-  return `B and C refused A's ${rpcName} with term ${higher}. After ${ROUNDS} rounds of such replies, A still had a lower term`;
+  return `B and C rejected A's ${rpcName} with term ${higher}. After ${ROUNDS} rounds of such replies, A still had a lower term`;
 }
 
 export const VOTE_CHECKS: Record<VoteRule, Check<SoloNode>> = {
   "term-from-vote": {
     expected: "Adopt a higher term from RequestVote before deciding on the vote.",
-    cost: "A node that keeps its old term still obeys the old leader, which can then commit entries that the new leader lacks.",
+    cost: "A node that keeps its old term still follows the old leader, which can then commit entries that the new leader lacks.",
     async run(node) {
       const term = (await node.getVote(node.B)).request.rpc.term!;
       const again = await node.ask(node.B, term);
       need(again.term !== null, "A's replies have no term");
       if (again.term >= term) return null;
-      return `B asked for a vote in term ${term}, and A granted it. When the request arrived again, A was still in term ${again.term}`;
+      return `B requested a vote in term ${term}, and A granted it. When the request arrived again, A was still in term ${again.term}`;
     },
   },
   "refuses-old-candidate": {
-    expected: "Refuse a RequestVote whose term is lower than currentTerm.",
-    cost: "The node may already have voted in that old term, so the term can get two leaders.",
+    expected: "Reject a RequestVote whose term is lower than currentTerm.",
+    cost: "The node may already have voted in that old term, so the term can have two leaders.",
     async run(node) {
       const { B, C } = node;
       const granted = (term: number, id: string) =>
-        `A was in term ${term} when a RequestVote of term ${term - 1} arrived from ${id}, and A granted its vote`;
+        `A was in term ${term} when a RequestVote for term ${term - 1} arrived from ${id}, and A granted its vote`;
       // C's own earlier request passes a check of votedFor.
       const vote = await node.getVote(C);
       const voted = vote.request.rpc.term!;
@@ -132,27 +132,25 @@ export const VOTE_CHECKS: Record<VoteRule, Check<SoloNode>> = {
   },
   "votes-for-itself": {
     expected:
-      "Set votedFor to the node's own ID when it starts an election, and refuse other candidates of that term.",
-    cost: "Two candidates can vote for each other, and both become leader of one term.",
+      "Set votedFor to the node's own ID when it starts an election, and reject other candidates in that term.",
+    cost: "Two candidates can vote for each other, and both become leader in the same term.",
     async run(node) {
       const own = await node.callAbove("vote");
       const term = own.rpc.term!;
       node.shown.push(own);
       const reply = await node.ask(node.B, term);
       retryUnless((reply.term ?? term) === term, "A started another election");
-      return reply.isYes
-        ? `A asked for votes in term ${term}, and then gave its own vote of that term to B`
-        : null;
+      return reply.isYes ? `A requested votes in term ${term}, and then voted for B in the same term` : null;
     },
   },
   "saves-vote": {
     expected: "Write votedFor to disk before replying to RequestVote, and load it at startup.",
-    cost: "A node that crashes during an election can vote twice, so the term can get two leaders.",
+    cost: "A node that crashes during an election can vote twice, so the term can have two leaders.",
     async run(node) {
       const term = (await node.getVote(node.B)).request.rpc.term!;
       await node.restart();
       const reply = await node.ask(node.C, term);
-      retryUnless((reply.term ?? term) === term, "A was in another term after its restart");
+      retryUnless((reply.term ?? term) === term, "A was in a different term after its restart");
       if (reply.isYes)
         return `A voted for B in term ${term}, was killed and restarted, and then voted for C in the same term`;
       // The refusal shows nothing if the node ignores all candidates for now.
@@ -185,7 +183,7 @@ export const VOTE_CHECKS: Record<VoteRule, Check<SoloNode>> = {
         });
         if (asCandidate !== undefined) return asCandidate;
       }
-      if (asFollower === undefined) throw new Skip("A does not wait long enough for a vote to be late");
+      if (asFollower === undefined) throw new Skip("A does not wait long enough for the lab to delay a vote");
       return null;
     },
   },

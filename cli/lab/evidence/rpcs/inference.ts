@@ -226,7 +226,7 @@ export class Inference {
     if (alone === undefined) return;
     this.violation ??= new LabViolation(
       "majority-commits",
-      `commit without a majority: ${from} alone had ${alone.command}, but its AppendEntries${inTerm(term)} at ${seconds(atMs)} calls it committed (leaderCommit ${leaderCommit})`,
+      `commit without a majority: only ${from} had ${alone.command}, but its AppendEntries${inTerm(term)} at ${seconds(atMs)} marks it as committed (leaderCommit ${leaderCommit})`,
       { node: from },
     );
   }
@@ -260,12 +260,12 @@ export class Inference {
 function keptConflict(id: string, confirmedTerm: number, keptTerm: number, shown: string): LabViolation {
   return new LabViolation(
     "logs-match",
-    `${id} keeps an entry that conflicts: it confirmed the leader's log up to an entry of term ${confirmedTerm}, but ${shown}`,
+    `${id} kept a conflicting entry: it acknowledged the leader's log up to an entry from term ${confirmedTerm}, but ${shown}`,
     {
       node: id,
       cause: {
-        text: `${id} did not replace its entry of term ${keptTerm}, probably a write that it took while it was cut off. Only this later election shows that.`,
-        hint: "In the handler of AppendEntries, compare terms, not only lengths: that of the entry at prevLogIndex, and those of the new entries. An entry with another term must be removed, with all after it.",
+        text: `${id} did not replace its entry from term ${keptTerm}, probably a write that it accepted while isolated. This only became visible in a later election.`,
+        hint: "In the AppendEntries handler, compare terms, not just lengths, both at prevLogIndex and for each new entry. Remove an entry with a different term, and all entries after it.",
       },
     },
   );

@@ -54,7 +54,7 @@ export class Traffic {
         from,
         to,
         request: messageText(rpc.request.route, message.body),
-        reply: reply ? messageText(`HTTP ${status}`, reply.body) : "the connection ended without a reply",
+        reply: reply ? messageText(`HTTP ${status}`, reply.body) : "the connection closed without a reply",
       };
       const ended = { ...rpc, endMs: this.#now(), reply: reply && readReply(reply), status, exchange };
       if (this.rpcs.push(ended) > MAX_RPCS) this.rpcs.splice(0, MAX_RPCS / 2);
