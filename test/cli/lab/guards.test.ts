@@ -66,7 +66,7 @@ test("--each does not put reports over the students' files", async ({ sandbox })
   const each = sandbox.folder("class");
   const before = fill(each, ["ann/report.md"]);
   const outcome = await lab("--each", each, "--out", each, "--cmd", "exit 1 {submission}");
-  expect(outcome).toEqual(said(2, "over the students' files"));
+  expect(outcome).toEqual(said(2, "would overwrite the students' files"));
   expect(filesIn(each)).toEqual(before);
 });
 

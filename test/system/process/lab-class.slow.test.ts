@@ -61,7 +61,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     });
     expect(running.stderr).toMatch(/^\[\d\/3\] anna: failed \(survives-restart\)$/m);
     expect(read(sandbox, `class/out/${odd}/report.html`)).toContain(`<strong>${odd}</strong>`);
-    expect(read(sandbox, "class/out/index.html_/report.html")).toContain("ended without a result (SIGKILL)");
+    expect(read(sandbox, "class/out/index.html_/report.html")).toContain("exited without a result (SIGKILL)");
     expect(JSON.parse(read(sandbox, "class/out/anna/result.json")).verdict).toBe("failed");
     expect(readdirSync(sandbox.directory)).toEqual(["class"]);
   });
@@ -105,7 +105,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
       false,
       "HTTP 500",
     ],
-    ["exec sleep 100", true, "listen"],
+    ["exec sleep 100", true, "connection refused"],
   ] as const)(
     "a lab run reports whether machine load can explain the failure of `%s`",
     async ([script, expected, cause], { signal }) => {
@@ -128,9 +128,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     handIn(sandbox, { anna: `${collides}\n${raft()}`, ben: "kill -9 $PPID" });
     const running = each(sandbox, "--scenarios", "1,2", "--jobs", "2");
     expect((await running.ended(100_000)).code).toBe(0);
-    expect(running.stdout).toMatch(
-      /anna: will be judged again alone, because a port.*\[2\/2\] anna: passed/s,
-    );
+    expect(running.stdout).toMatch(/anna: will be rerun on its own because a port.*\[2\/2\] anna: passed/s);
   });
 
   test.for(["SIGINT", "SIGKILL"] as const)(
@@ -155,12 +153,12 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
   );
 
   test.for([
-    ["--each class", "needs a --cmd with {submission}"],
-    ["--each class --cmd true", "needs a --cmd with {submission}"],
+    ["--each class", "requires a --cmd that contains {submission}"],
+    ["--each class --cmd true", "requires a --cmd that contains {submission}"],
     ["--each class --cmd {submission} --jobs 0", "--jobs"],
     ["--each class --cmd {submission} --scenarios nothing", "nothing"],
     ["--each class --cmd {submission} --name a", "--name"],
-    ["--jobs 2", "--jobs needs --each"],
+    ["--jobs 2", "--jobs requires --each"],
   ] as const)("`lab` rejects the arguments %s", async ([words, message], { sandbox }) => {
     handIn(sandbox, { anna: "" });
     const running = sandbox.raftLite("lab", ["lab", ...words.split(" ")]);

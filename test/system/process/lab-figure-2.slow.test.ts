@@ -81,7 +81,7 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     rounds,
     async ({ sandbox }) => {
       const run = await judge(sandbox, "lab", []);
-      expect(run.summary).toBe("12 of 12 scenarios held.");
+      expect(run.summary).toBe("12 of 12 scenarios passed.");
       expect(run.unchecked).toEqual(UNCHECKED.map(({ text }) => text));
       for (const { text } of UNCHECKED) expectListed(run, text);
     },
@@ -164,13 +164,13 @@ describe.concurrent("the lab, playing a node's peers,", { timeout: 180_000 }, ()
       ],
     ];
     const run = await judge(sandbox, "lab", [...PRE_VOTE, ...marked], "--scenarios", "11");
-    expect(run.scenarios[0]!.sentences).toEqual(["Left out, because A sends two kinds of RequestVote."]);
+    expect(run.scenarios[0]!.sentences).toEqual(["Skipped because A sends two kinds of RequestVote."]);
   });
 
   test.for(Object.entries(DIALECTS))("passes a program with %s", rounds, async ([, dialect], { sandbox }) => {
     const { edits, status = "lab", skipped = [] }: Dialect = dialect;
     const run = await judge(sandbox, status, edits, "--scenarios", "9-12");
-    expect(run.summary).toBe("4 of 4 scenarios held.");
+    expect(run.summary).toBe("4 of 4 scenarios passed.");
     expect(SOLO.filter(({ text }) => run.unchecked.includes(text)).map(({ name }) => name)).toEqual(skipped);
   });
 

@@ -10,10 +10,10 @@ const PROGRAMS = {
 
 const BUGS = [
   ["double-vote", "one-leader", /^two leaders in term \d+: [ABC] at [\d.]+ s, [ABC] at [\d.]+ s$/],
-  ["no-majority", "majority-commits", /was cut off and alone had SET lost=1/],
-  ["forgets", "survives-restart", /came back at .* without SET x=5, .* Its log is \[\]/],
-  ["no-catch-up", "catches-up", /^[ABC] does not catch up/],
-  ["hangs", "answers", /^node [ABC] hangs/],
+  ["no-majority", "majority-commits", /was isolated and was the only node with SET lost=1/],
+  ["forgets", "survives-restart", /came back up at .* without SET x=5, .* Its log is \[\]/],
+  ["no-catch-up", "catches-up", /^[ABC] did not catch up/],
+  ["hangs", "answers", /^node [ABC] is unresponsive/],
 ] as const;
 
 const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
@@ -22,11 +22,11 @@ describe.concurrent.for(Object.entries(PROGRAMS))("the lab checks a program in %
   test("the lab passes a correct program", rounds, async ({ sandbox }) => {
     const { code, summary, notes, scenarios } = await labRun(sandbox, "--cmd", program);
     expect(scenarios[11]!.sentences).toEqual([
-      "Left out, because RequestVote has no lastLogIndex and lastLogTerm.",
+      "Skipped because RequestVote has no lastLogIndex and lastLogTerm.",
     ]);
     expect({ code, summary, notes }).toEqual({
       code: 0,
-      summary: "11 of 12 scenarios held, 1 left out.",
+      summary: "11 of 12 scenarios passed, 1 skipped.",
       notes: [],
     });
   });
@@ -66,7 +66,7 @@ describe.concurrent("the lab", () => {
 
   test("the lab passes a program that persists its state and has no /status", async ({ sandbox }) => {
     const { code, summary } = await labRun(sandbox, "--cmd", `${PROGRAMS.JavaScript} --without /status`);
-    expect({ code, summary }).toEqual({ code: 0, summary: "11 of 12 scenarios held, 1 left out." });
+    expect({ code, summary }).toEqual({ code: 0, summary: "11 of 12 scenarios passed, 1 skipped." });
   });
 
   test("the lab runs only the election scenarios for a program without replication, and does not pass it", async ({

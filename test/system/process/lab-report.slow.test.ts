@@ -13,9 +13,11 @@ describe.concurrent("`raft-lite lab`", () => {
     expect(code).toBe(0);
     const { accepted, clusters } = await checkRecordings([join(sandbox.directory, "lab-report")]);
     expect(accepted).toBe(true);
-    const told = [...markdown.matchAll(/(\w) won the election in term (\d+)\..*The vote of \w/g)];
+    const told = [
+      ...markdown.matchAll(/(\w) won the election in term (\d+)\..*It got (?:a vote|votes) from \w/g),
+    ];
     expect(told).toHaveLength(5);
-    expect(scenarios[0]!.sentences[0]).toContain("It heard no heartbeat for its election timeout.");
+    expect(scenarios[0]!.sentences[0]).toContain("It received no heartbeat within its election timeout,");
     expect(markdown).not.toContain("Figure 2");
     expect(markdown).not.toContain("No listed node has a cluster yet");
     const seen = [...leaders, ...told.map(([, node, term]) => ({ node, term: Number(term) }))];
@@ -52,7 +54,7 @@ describe.concurrent("`raft-lite lab`", () => {
       "echo 'Error: <img> in {id}'; exit 3",
       /^node ([ABC]) exited at .* \(exit code 3\): Error: <img> in \1$/,
     ],
-    ["sleep 100", /^node [ABC] does not answer GET http/],
+    ["sleep 100", /^node [ABC] did not respond to GET http/],
   ] as const)(
     "the lab gives no verdict for the command %s, and names the failing node",
     async ([template, evidence], { sandbox }) => {
@@ -64,7 +66,7 @@ describe.concurrent("`raft-lite lab`", () => {
         template,
       );
       expect({ code, failure }).toEqual({ code: 3, failure: undefined });
-      expect(summary.replace(/^The program cannot be judged, .*?: /, "")).toMatch(evidence);
+      expect(summary.replace(/^Cannot judge the program because .*?: /, "")).toMatch(evidence);
       expect(notes[0]).toContain("no {port}");
       expect(html).not.toContain("<img>");
       expect(html).toMatch(/not judged<\/h1>.*never saw it run Raft: node.*class="overview"/s);
@@ -91,7 +93,7 @@ describe.concurrent("`raft-lite lab`", () => {
   test.for([
     [["--edge", "--cmd", "x"], 2, "cannot be used with"],
     [["--cmd", " "], 2, "--cmd is empty"],
-    [["--command-route", "C:/Program Files/Git/submit"], 2, "is not a path"],
+    [["--command-route", "C:/Program Files/Git/submit"], 2, "is not a valid path"],
     [["--scenarios", "11,12"], 2, "add --cmd"],
     [["--scenarios", "1,votes"], 2, 'unknown scenario "votes"'],
     [["--out", "file"], 1, "cannot write the report to file"],

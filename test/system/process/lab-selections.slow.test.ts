@@ -52,7 +52,7 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
     ["with", PRE_VOTE],
   ] as const)("passes a program that only elects, %s pre-vote", async ([, edits], { sandbox }) => {
     const { summary, notes } = await judge(sandbox, [ONLY_ELECTS, ...edits], ELECTIONS);
-    expect(summary).toBe("5 of 5 scenarios held.");
+    expect(summary).toBe("5 of 5 scenarios passed.");
     expect(notes).toEqual(["Only elections were tested."]);
   });
 
@@ -64,7 +64,7 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
 
   test("names the election scenarios that were not chosen", async ({ sandbox }) => {
     const { notes } = await judge(sandbox, [ONLY_ELECTS], "1,3,6");
-    expect(notes).toEqual(["Only elections were tested.", 'Not chosen: "Two candidates in one term".']);
+    expect(notes).toEqual(["Only elections were tested.", 'Not selected: "Two candidates in one term".']);
   });
 
   test.for([

@@ -38,11 +38,11 @@ describe.concurrent.for(STUDENTS)("$server, peers as $peers, $route, status $sta
         sourceOf(student, false),
         "--in-memory",
       );
-      expect({ code, summary }).toEqual({ code: 0, summary: "11 of 12 scenarios held, 1 left out." });
+      expect({ code, summary }).toEqual({ code: 0, summary: "11 of 12 scenarios passed, 1 skipped." });
       expect(scenarios[9]!.toMs).toBeLessThan(60_000);
       expect(scenarios.at(-1)!.toMs - scenarios[9]!.toMs).toBeLessThan(60_000);
       expect(scenarios[1]!.sentences.join()).toContain(`POST ${student.route}`);
-      const form = /gave the peers as "(.*?),/.exec(notes.join())?.[1];
+      const form = /passed the peers as "(.*?),/.exec(notes.join())?.[1];
       expect(form).toBe(student.peers === "urls" ? undefined : student.peers.replace("id", "B"));
     },
   );
@@ -112,7 +112,7 @@ describe.concurrent("the lab", () => {
     const { failure } = await judge(sandbox, PLAIN, source, "--scenarios", "partitioned-leader");
     expect(failure).toMatchObject({
       code: "keeps-committed",
-      cause: expect.stringContaining("none carried"),
+      cause: expect.stringContaining("none contained"),
     });
   });
 
@@ -123,7 +123,7 @@ describe.concurrent("the lab", () => {
     const { code, failure, lastLines, html } = await judge(sandbox, PLAIN, source);
     expect([code, failure]).toEqual([3, undefined]);
     expect(lastLines.at(-1)?.text).toMatch(/^ModuleNotFoundError/);
-    expect(html).toMatch(/last lines.*import random, no_such_library.*class="overview"/s);
+    expect(html).toMatch(/Last lines of program output.*import random, no_such_library.*class="overview"/s);
   });
 
   test("the lab gives no verdict for a program that understands none of the lab's commands", async ({
@@ -134,7 +134,7 @@ describe.concurrent("the lab", () => {
     const { code, notes } = await judge(sandbox, PLAIN, source, "--scenarios", "1,2", "--patience", "3");
     expect([code, notes.join()]).toEqual([
       3,
-      expect.stringMatching(/could not write: it only guessed.*HTTP 500.*printed: KeyError/),
+      expect.stringMatching(/could not write: it had to guess the request.*HTTP 500.*printed: KeyError/),
     ]);
   });
 
@@ -142,7 +142,7 @@ describe.concurrent("the lab", () => {
     const student = { ...PLAIN, status: "log_length" } as const;
     const source = sourceOf(student, false, [['request["cmd"]', 'request["cmd"].encode().hex()']]);
     const { code, summary } = await judge(sandbox, student, source, "--scenarios", "1,2");
-    expect([code, summary]).toEqual([3, expect.stringContaining("only the lengths of the logs")]);
+    expect([code, summary]).toEqual([3, expect.stringContaining("only the log lengths")]);
   });
 
   test("the lab detects the bug of checking a candidate's log only when the last log terms are equal", async ({
@@ -183,7 +183,7 @@ describe.concurrent("the lab", () => {
     ]);
     const singleThreaded = source.replaceAll("ThreadingHTTPServer", "HTTPServer");
     expect((await judge(sandbox, PLAIN, singleThreaded, "--in-memory")).summary).toBe(
-      "11 of 12 scenarios held, 1 left out.",
+      "11 of 12 scenarios passed, 1 skipped.",
     );
   });
 
@@ -212,7 +212,7 @@ describe.concurrent("the lab", () => {
       const { scenarios } = await judge(sandbox, student, source, ...ON_CLUSTERS);
       expect(scenarios.at(-1)!.failure).toMatchObject({
         code: "survives-restart",
-        evidence: expect.stringMatching(/with \d+ entries, and had \d+/),
+        evidence: expect.stringMatching(/with \d+ entries, but previously had \d+/),
       });
     },
   );
@@ -233,8 +233,8 @@ describe.concurrent("the lab", () => {
     const source = sourceOf(PLAIN, false, [["    return peer\n", '    return "none"\n']]);
     const { code, notes, markdown } = await judge(sandbox, PLAIN, source, "--in-memory", "--patience", "3");
     expect(code).toBe(3);
-    expect(notes.join()).toContain("found no form of the peer list");
-    expect(markdown).toContain("no call of a node reached a peer");
+    expect(notes.join()).toContain("No node contacted a peer with any peer list format");
+    expect(markdown).toContain("no RPC reached a peer");
   });
 
   test("the lab quotes the error that kept a program from contacting its peers", async ({ sandbox }) => {

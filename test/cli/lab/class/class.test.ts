@@ -153,7 +153,7 @@ describe("the submissions", () => {
     ["none", "out", "does not exist"],
     ["zips/a.zip", "out", "cannot be read as a directory"],
     ["zips", "out", "only files such as a.zip: unpack"],
-    ["in", "in/.", "over the students' files"],
+    ["in", "in/.", "would overwrite the students' files"],
   ] as const)(
     "`lab --each` rejects the submissions directory %s combined with the report directory %s",
     ([directory, out, message]) => {
@@ -210,7 +210,9 @@ describe("the report files for a class of students", () => {
     expect(() => files.begin(["anna"], resultOf())).toThrow("close it if a spreadsheet has it open");
     expect(existsSync(join(root, "anna/report.html"))).toBe(true);
     files.update(resultOf());
-    expect(() => files.finish(resultOf(row("anna")))).toThrow(/table is in .*class-20260102030405.csv/);
+    expect(() => files.finish(resultOf(row("anna")))).toThrow(
+      /results of this run were saved to .*class-20260102030405.csv/,
+    );
     expect(readFileSync(join(root, "class-20260102030405.csv"), "utf8")).toContain("anna,passed");
   });
 });
@@ -223,7 +225,7 @@ test("a lab process that hangs is killed at its time limit", { tags: "long" }, a
   const outcome = runLabChild({ flags: [], sharesDirectory: false, limitMs: 1, signal });
   Object.assign(process, { argv, execArgv });
   expect(await outcome).toEqual({
-    outcome: expect.stringContaining("had no result after"),
+    outcome: expect.stringContaining("did not finish within"),
     mayComeFromLoad: true,
   });
 });

@@ -44,7 +44,7 @@ async function scripted(faults: (nodes: Nodes) => Partial<LabHarness>): Promise<
 }
 
 test.each([
-  ["A", "taken as the leader"],
+  ["A", "accepted as the leader"],
   ["B", "received as a follower"],
 ])(
   "the power failure scenario detects that node %s lost a log entry that it had %s",

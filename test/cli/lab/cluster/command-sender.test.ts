@@ -77,6 +77,6 @@ test("if a command route rejects every JSON body that the lab tries, the result 
   const url = await serve((path) => (path === "/submit" ? [400, '{"error":"op is missing"}'] : [404, ""]));
   expect(await new CommandSender().send(url, "SET x=5", 5000)).toMatchObject({
     outcome: "no-route",
-    text: expect.stringMatching(/POST \/submit took none of the fields.*op is missing/),
+    text: expect.stringMatching(/POST \/submit did not accept the fields.*op is missing/),
   });
 });

@@ -111,7 +111,7 @@ describe("inferring the state of a program without /status from its RPCs", () =>
       rpc("AB", post("/append", { term: 1, entries: [X] }), answer);
       append("CA", { entries: [{ term: 2 }] }, true, 2);
       append("AB", { entries: [X] }, true, 3);
-      expect(inference.violation?.message).toMatch(/^A keeps an entry that conflicts/);
+      expect(inference.violation?.message).toMatch(/^A kept a conflicting entry/);
     },
   );
 
@@ -194,7 +194,9 @@ describe("inferring the state of a program without /status from its RPCs", () =>
       if (isRestarted) traffic.started("A");
       rpc("CA", post("/vote", { term }), { granted: true });
       expect(voteOfCandidate({ observer: { traffic } } as LabCluster)?.text).toEqual(
-        isSecond ? expect.stringMatching(/^A gave its vote in term 1 to A at .*, and to C at /) : undefined,
+        isSecond
+          ? expect.stringMatching(/^A voted twice in term 1: for itself at .* and for C at /)
+          : undefined,
       );
     },
   );

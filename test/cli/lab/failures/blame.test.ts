@@ -55,6 +55,6 @@ test("a scenario that another scenario's bug interrupts names that bug", () => {
   const failed = { number: 2, sentences: [], failure: { code: "catches-up" } } as unknown as ScenarioResult;
   blame.assign(replication, failed, "playing");
   expect(blame.assign(reads, failed, "playing").sentences).toEqual([
-    "Left out, because the fault of scenario 2 (catches-up) blocked this scenario.",
+    "Skipped because the fault from scenario 2 (catches-up) blocked this scenario.",
   ]);
 });

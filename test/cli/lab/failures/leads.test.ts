@@ -49,7 +49,7 @@ test.each([
     const { print, lead } = staged();
     print(`${before}${error}${"\nError calling A: connection refused".repeat(50)}`);
     expect(lead().cause).toBe(`At 0.0 s B printed: ${error}`);
-    expect(lead().hint.includes("ended a thread of B")).toBe(hasEndedThread);
+    expect(lead().hint.includes("killed a thread on B")).toBe(hasEndedThread);
     expect(lead("answers", `B exited: ${error}`).cause).toBeNull();
   },
 );
@@ -67,7 +67,7 @@ test("the lab's diagnosis ignores errors logged before a restart, broken-pipe er
 
 test.each([
   [[1], 12_000, /must start a new election/],
-  [[1, 2, 3], 0, /must draw a new random timeout/],
+  [[1, 2, 3], 0, /must choose a new random timeout/],
 ])("split votes in the terms %j give a hint about the election timer", (terms, laterMs, hint) => {
   const { at, refuse, lead } = staged();
   for (const term of terms) for (const [from, to] of WAYS) refuse(from, to, term);
@@ -77,7 +77,7 @@ test.each([
 
 test.each([
   [0, /must clear votedFor/],
-  [5, /right to refuse/],
+  [5, /right to reject the requests/],
 ])(
   "if a follower %i terms ahead of the candidate keeps denying votes, the student's hint matches %s",
   (ahead, hint) => {
@@ -98,7 +98,7 @@ test.each(["/command", "/no-such-route"])(
     onTestFinished(() => void server.close());
     const { cluster, lead } = staged(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
     expect((await cluster.send("A", "SET x=5")).body).toContain("SET x=5");
-    expect(lead("answers").cause).toContain(`only guessed the form of a command, and sent POST ${fatal} {`);
+    expect(lead("answers").cause).toContain(`had to guess the command format, and sent POST ${fatal} {`);
     cluster.findings.hasJudgedWrite = true;
     expect(lead("answers").cause).toBeNull();
   },

@@ -10,7 +10,7 @@ test.each([
   ["exit", "(exit code 2): python3: can't open file 'node.py'", false],
   ["exit", "(exit code 0)", false],
   ["wrong-answer", "HTTP 500", false],
-  ["silence", "no answer", true],
+  ["silence", "no response", true],
   ["exit", "(SIGKILL)", true],
 ] as const)(
   "a lab run left without a verdict by a node's failure (%s: %s) may be due to machine overload: %s",

@@ -70,8 +70,8 @@ test.each(Object.values(OWN_PROGRAMS))("a run of %s does not mention unchecked r
 
 test('the table of scenarios has a "Why" column only if a scenario has a reason', () => {
   const passed = reportBlocks({ ...failed, scenarios: [held] });
-  expect(toHtml(passed)).toMatch(/<th>Result<\/th><\/tr>\n.*held<\/td><\/tr>/);
-  expect(toMarkdown(passed)).toMatch(/\| Scenario \| Result \|\n\| --- \| --- \|\n.*held \|\n/);
+  expect(toHtml(passed)).toMatch(/<th>Result<\/th><\/tr>\n.*passed<\/td><\/tr>/);
+  expect(toMarkdown(passed)).toMatch(/\| Scenario \| Result \|\n\| --- \| --- \|\n.*passed \|\n/);
   expect(toHtml(blocks)).toContain("<th>Why</th>");
   expect(toMarkdown(blocks)).toContain("| Scenario | Result | Why |\n");
 });

@@ -5,10 +5,10 @@ import { electionStory } from "../../../../cli/lab/scenarios/election-story.ts";
 import { logText } from "../../../../shared/node/observe/log-text.ts";
 
 test.each([
-  ["founding", "All nodes had answered and none had a cluster"],
+  ["founding", "All nodes had responded and none belonged to a cluster yet"],
   ["peer-lost", "It found the old leader's port closed"],
-  ["transfer", "The old leader was stopping"],
-  ["timeout", "It heard no heartbeat for its election timeout"],
+  ["transfer", "The old leader was shutting down"],
+  ["timeout", "It received no heartbeat within its election timeout"],
 ] as const)(
   "the lab report reads the election's cause (%s) from the winner's log lines",
   async (cause, sentence) => {

@@ -47,7 +47,7 @@ test("if an isolated leader commits without a majority, the lab blames that lead
   nodes.A.commitIndex = 1;
   expect(await verdict()).toMatchObject({
     rule: "majority-commits",
-    message: expect.stringContaining("A was cut off and alone had SET lost=1"),
+    message: expect.stringContaining("A was isolated and was the only node with SET lost=1"),
   });
 });
 

@@ -43,6 +43,6 @@ test("if a node with no /status route restarts and wins an old term again, the l
   expect(failureOf(cluster, violation, program)).toMatchObject({
     code: "survives-restart",
     evidence: expect.stringContaining("two leaders in term 1"),
-    cause: expect.stringContaining("term lost in a restart: A came back"),
+    cause: expect.stringContaining("term lost on restart: A came back up"),
   });
 });

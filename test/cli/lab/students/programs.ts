@@ -138,7 +138,7 @@ export const FAULTS = {
   "never sends old entries again": {
     edits: [["                elif reply:\n                    next_index = max(0, next_index - 1)\n", ""]],
     rule: "catches-up",
-    told: /none carried SET x=5.*must lower this follower's nextIndex/,
+    told: /none contained SET x=5.*must decrement this follower's nextIndex/,
     fails: [4, 6, 7],
   },
   "heartbeats carry nothing that was missed": {
@@ -158,7 +158,7 @@ export const FAULTS = {
       [CHECKS_PLACE, ""],
     ],
     rule: "catches-up",
-    told: /none carried SET x=5.*a heartbeat too, must carry the entries/,
+    told: /none contained SET x=5.*including heartbeats, must contain the entries/,
     fails: [4, 6, 7],
   },
   "compares lengths only": {
@@ -170,7 +170,7 @@ export const FAULTS = {
       ],
     ],
     rule: "logs-match",
-    told: /kept SET lost=1|keeps an entry that conflicts/,
+    told: /kept SET lost=1|kept a conflicting entry/,
     fails: [7],
   },
   "appends without checking the place": {
@@ -181,7 +181,7 @@ export const FAULTS = {
       ],
     ],
     rule: "logs-match",
-    told: /accepted AppendEntries with prevLogIndex \d, although it lacked SET x=5.*handler of POST \/append_entries/,
+    told: /accepted AppendEntries with prevLogIndex \d, although it was missing SET x=5.*POST \/append_entries handler/,
     fails: [4, 6, 7],
   },
   "votes ignore the log": {
@@ -190,7 +190,7 @@ export const FAULTS = {
       ['        granted = granted and (request["last_log_term"], request["last_log_index"]) >= own\n', ""],
     ],
     rule: "leader-is-complete",
-    told: /\w gave its vote in term \d+ to \w, whose log (ends at \d|is empty).*, while its own ends at \d/,
+    told: /\w voted in term \d+ for \w, whose log (ends at index \d|is empty).*, while its own ends at index \d/,
     fails: [9],
   },
   "stays a candidate beside its leader": {
@@ -205,13 +205,13 @@ export const FAULTS = {
   "answers OK without a majority": {
     edits: [WITHOUT_MAJORITY],
     rule: "majority-commits",
-    told: /was cut off and alone had SET lost=1/,
+    told: /was isolated and was the only node with SET lost=1/,
     fails: [7],
   },
   "votes twice": {
     edits: [['        granted = granted and self.voted_for in (None, request["candidate_id"])\n', ""]],
     rule: "one-leader",
-    told: /\w gave its vote in term \d+ to \w at [\d.]+ s, and to \w/,
+    told: /\w voted twice in term \d+: for (\w|itself) at [\d.]+ s and for \w/,
     fails: [1, 2, 3, 4, 5, 6, 7, 8],
   },
   "keeps its log where that is the longer one": {
@@ -224,7 +224,7 @@ export const FAULTS = {
       ],
     ],
     rule: "logs-match",
-    told: /confirmed SET stays=2 for index \d+, but kept SET gone=1|keeps an entry that conflicts/,
+    told: /acknowledged SET stays=2 for index \d+, but kept SET gone=1|kept a conflicting entry/,
     fails: [7],
   },
   "calls every write committed": {
@@ -233,7 +233,7 @@ export const FAULTS = {
       ['return 200, {"success": True}', 'return 202, {"status": "Accepted, appended and committed"}'],
     ],
     rule: "majority-commits",
-    told: /reads as "committed" because it says "committed"/,
+    told: /treats as "committed" because the body says "committed"/,
     fails: [7],
   },
   "sends no leaderCommit": {
@@ -242,13 +242,13 @@ export const FAULTS = {
       ['request["leader_commit"]', 'request.get("leader_commit", -1)'],
     ],
     rule: "catches-up",
-    told: /have no field leaderCommit/,
+    told: /have no leaderCommit field/,
     fails: [2],
   },
   "names its newest entry as the previous one": {
     edits: [["prev_log_index=next_index - 1,", "prev_log_index=end - 1,"]],
     rule: "serves",
-    told: /it refused every call.*not the leader's newest/,
+    told: /it rejected every request.*not to the leader's newest entry/,
     fails: [2],
   },
   "refuses heartbeats once it has entries": {
@@ -263,7 +263,7 @@ export const FAULTS = {
       ],
     ],
     rule: "catches-up",
-    told: /refused the last \d+ AppendEntries.*must accept a call that fits/,
+    told: /rejected the last \d+ AppendEntries.*must accept a request that matches/,
     fails: [2, 4, 6, 7],
   },
   "takes entries of an old term": {
@@ -274,7 +274,7 @@ export const FAULTS = {
       ],
     ],
     rule: "keeps-committed",
-    told: /accepted entries of \w in term \d+, although it knew a later term/,
+    told: /accepted entries from \w in term \d+, although it had seen a later term/,
     fails: [7],
   },
   "never steps down": {
@@ -283,14 +283,14 @@ export const FAULTS = {
       ['if request["term"] < self.term:', 'if request["term"] < self.term or self.state == "Leader":'],
     ],
     rule: "elects-leader",
-    told: /saw term \d+, and stayed the leader.*also a leader/,
+    told: /saw term \d+, but remained the leader.*including a leader/,
     // Two candidates of different terms can meet in any election.
     fails: [1, 3, 4, 6],
   },
   "throws at an entry": {
     edits: [["self.log[index:] = [entry]", "self.log[index] = entry"]],
     rule: "serves",
-    told: /never confirmed it.*It printed: IndexError.*throws or blocks/,
+    told: /never acknowledged it.*It printed: IndexError.*throws or blocks/,
     fails: [2],
   },
   "says OK, and sends no entry": {
@@ -301,7 +301,7 @@ export const FAULTS = {
       ["if next_index < len(self.log) and end < len(self.log):", "if False:"],
     ],
     rule: "majority-commits",
-    told: /no follower has SET x=5.*none carried SET x=5/,
+    told: /no follower has SET x=5.*none contained SET x=5/,
     fails: [2, 7],
   },
 } satisfies Record<string, Fault>;
