@@ -236,9 +236,9 @@ describe("a bad configuration", () => {
 
   it("a credential among the options is rejected, because it would protect nothing", () => {
     const options = { env: testEnv, token: "t0ken" } as never;
-    expect(() => createRaftWorker(options)).toThrow("token is no option");
-    expect(() => createRaftObject(DurableObject, options)).toThrow("token is no option");
-    expect(() => createRaftGroups(DurableObject, options)).toThrow("token is no option");
+    expect(() => createRaftWorker(options)).toThrow("token is not a valid option");
+    expect(() => createRaftObject(DurableObject, options)).toThrow("token is not a valid option");
+    expect(() => createRaftGroups(DurableObject, options)).toThrow("token is not a valid option");
   });
 
   it("a bad configuration prevents a node from starting", async () => {

@@ -11,27 +11,27 @@ const wrongUsage = (message: RegExp) =>
 
 describe("invalid options are refused in one line", () => {
   it.each<[RaftWorkerOptions, RegExp]>([
-    [{ path: "raft" }, /path: "raft" is no path/],
-    [{ path: "/" }, /path: "\/" is no path/],
-    [{ path: "/raft/" }, /is no path/],
-    [{ path: "//raft" }, /is no path/],
-    [{ path: "/a?b" }, /is no path/],
-    [{ path: "/a/../b" }, /is no path/],
-    [{ path: 5 as never }, /path: 5 is no path/],
+    [{ path: "raft" }, /invalid path "raft":/],
+    [{ path: "/" }, /invalid path "\/":/],
+    [{ path: "/raft/" }, /invalid path/],
+    [{ path: "//raft" }, /invalid path/],
+    [{ path: "/a?b" }, /invalid path/],
+    [{ path: "/a/../b" }, /invalid path/],
+    [{ path: 5 as never }, /invalid path 5:/],
     [{ routes: ["/tally"] }, /routes: "\/tally" is not the first segment/],
     [{ routes: [""] }, /routes: "" is not the first segment/],
-    [{ routes: ["status"] }, /routes: "status" is a route of every node already/],
-    [{ routes: "tally" as never }, /routes must be a list/],
-    [{ token: "t0ken" } as never, /token is no option, and would protect nothing/],
+    [{ routes: ["status"] }, /routes: "status" conflicts with a built-in route/],
+    [{ routes: "tally" as never }, /routes must be an array/],
+    [{ token: "t0ken" } as never, /token is not a valid option and would not protect anything/],
     [{ binding: "" }, /binding must be the name/],
   ])("`createRaftWorker` rejects the options %o", (options, message) => {
     expect(() => createRaftWorker(options)).toThrow(wrongUsage(message));
   });
 
   it.each<[object, RegExp]>([
-    [{ secret: "hush" }, /secret is no option/],
+    [{ secret: "hush" }, /secret is not a valid option/],
     [{ binding: 5 }, /binding must be the name/],
-    [{ stateMachine: {} }, /stateMachine must be a function/],
+    [{ stateMachine: {} }, /stateMachine must be a factory function/],
     [{ fetch: "tally" }, /fetch must be a function/],
     [{ alarm: 5 }, /alarm must be a function/],
   ])("`createRaftObject` rejects the options %o", (options, message) => {
@@ -39,7 +39,9 @@ describe("invalid options are refused in one line", () => {
   });
 
   it("`createRaftObject` throws without the DurableObject base class", () => {
-    expect(() => createRaftObject(undefined as never)).toThrow(wrongUsage(/takes DurableObject/));
+    expect(() => createRaftObject(undefined as never)).toThrow(
+      wrongUsage(/requires the DurableObject class/),
+    );
   });
 });
 

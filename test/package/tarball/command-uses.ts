@@ -176,7 +176,7 @@ export const EC2_USE: CommandUse = {
     expect(await ec2("status", 1)).toMatch(/^A +us-east-1\w +i-\w+ +running /m);
     expect(new X509Certificate(await ec2("ca")).subject).toContain("Raft Lite CA");
     expect(await ec2("token", 1)).toContain("created without --auth");
-    expect(await ec2("command GET x", 1)).toContain("no node answers here");
+    expect(await ec2("command GET x", 1)).toContain("no node is reachable");
     await ec2("logs --node A");
     expect(await ec2("stop A --force")).toContain("A is stopped");
     expect(await ec2("start Z", 2)).toContain("it has A, B, C");

@@ -36,7 +36,7 @@ async function expectKeys(sandbox: Sandbox, backup: Uint8Array, rows: readonly R
   );
 }
 
-const NO_KEYS = { code: 1, stdout: "", stderr: expect.stringMatching(/^raft-lite: .*has no keys\n$/) };
+const NO_KEYS = { code: 1, stdout: "", stderr: expect.stringMatching(/^raft-lite: .*contains no keys\n$/) };
 
 for (const format of BACKUP_FORMATS) {
   test(`a backup in format ${format} is exported`, { tags: fixtureTags(format) }, async ({ sandbox }) => {

@@ -45,7 +45,7 @@ test.for([NODE_20, NODE_22, NODE_24])(
     );
     await command.ended(LIMIT_MS);
     expect(command.lines).toEqual([
-      version === NODE_20 ? `raft-lite needs Node 22.12 or newer and this is v${version}` : "5",
+      version === NODE_20 ? `raft-lite needs Node 22.12 or newer (found v${version})` : "5",
     ]);
   },
 );

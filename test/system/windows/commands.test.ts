@@ -115,7 +115,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
       expect(readdirSync(join(sandbox.directory, "my state/é", id)).sort()).toEqual(["raft.sqlite", "trace"]);
     await wine.raftLite(sandbox, "verify", "my state\\é").succeeds();
 
-    await wine.typed(sandbox, await stopped.prints(/^Afresh: .* then (.*)$/m)).succeeds();
+    await wine.typed(sandbox, await stopped.prints(/^Reset: .* then run (.*)$/m)).succeeds();
     expect(readdirSync(join(sandbox.directory, "my state"))).toEqual([]);
   });
 
@@ -127,7 +127,9 @@ describe.skipIf(!hasWine)("on Windows", () => {
     writeFileSync(join(sandbox.directory, "a backup"), "an older one");
     await wine.raftLite(sandbox, "backup", "a backup", "--force", "--url", old.url).succeeds();
     const refused = await wine.raftLite(sandbox, "backup", "b", "--data-dir", ".raft-lite\\A").ended();
-    expect(refused.output).toMatch(/^raft-lite: The node of \.raft-lite\\A runs \(process \d+\)[^\n]*\n$/);
+    expect(refused.output).toMatch(
+      /^raft-lite: The node in \.raft-lite\\A is running \(process \d+\)[^\n]*\n$/,
+    );
     await old.run.kill();
     await freed(old.port);
     await wine.typed(sandbox, "npx raft-lite backup - --data-dir .raft-lite/A > redirected").succeeds();
@@ -203,7 +205,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     const output = await wine
       .raftLite(sandbox, "lab", "--cmd", template, "--out", "my report")
       .succeeds(LAB_WITHIN_MS);
-    expect(output).toContain("10 of 11 scenarios held, 1 left out.");
+    expect(output).toContain("10 of 11 scenarios passed, 1 skipped.");
     expect(existsSync(join(sandbox.directory, "my report/report.html"))).toBe(true);
     for (const port of readFileSync(join(sandbox.directory, "ports"), "utf8").match(/\d+/g)!)
       await freed(Number(port));

@@ -275,10 +275,10 @@ describe("an alarm in a user's test", () => {
   });
 
   it("invalid alarm options throw, and so does runAlarm without the alarm option", async () => {
-    expect(() => new Stage({ alarm: () => undefined })).toThrow("alarm needs a machine");
+    expect(() => new Stage({ alarm: () => undefined })).toThrow("alarm requires a machine");
     expect(() => new Stage({ machine: timer, alarm: 5 as never })).toThrow("alarm must be a function");
     await expect(new Stage({ machine: counter }).groups.runAlarm("room")).rejects.toThrow(
-      "needs the option alarm",
+      "requires the alarm option",
     );
   });
 });
