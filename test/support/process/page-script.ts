@@ -109,7 +109,7 @@ export async function partition(seen: ClusterPage, sandbox: Sandbox, url: string
   const cut = await strand(() => chaos("cut", "leader", "--command", "SET typed=3"));
   await seen.shows(/cut off.*SET typed=3.*not committed/, `Node ${cut}`);
   await seen.leader(cut);
-  expect(await chaos("reconnect", cut)).toBe(`${cut} is connected again\n`);
+  expect(await chaos("reconnect", cut)).toBe(`${cut} was reconnected\n`);
   await seen.shows("Healthy: can survive the loss of one node.");
 }
 

@@ -171,7 +171,7 @@ describe.runIf(process.platform === "linux")("on Linux", () => {
       await client.put("x", VALUE);
       await expect.poll(dropped, POLLING).toBe(count);
     }
-    expect(node.count(/audit log are being dropped: ENOSPC/)).toBe(1);
+    expect(node.count(/dropping audit log lines: ENOSPC/)).toBe(1);
   });
 
   test("a reader that stalls holds up neither writes nor the node's exit", { tags: "extended" }, async ({

@@ -8,23 +8,23 @@ test("`raft-lite chaos` prints which fault it ended and which faults remain", as
   const chaos = async (...words: string[]) => {
     const running = sandbox.raftLite("chaos", ["chaos", ...words, "--url", urls[0]!]);
     expect(await running.ended()).toMatchObject({ code: 0 });
-    return running.lines.map((line) => line.replace(/To end it: .* chaos /, "→ "));
+    return running.lines.map((line) => line.replace(/To undo: .* chaos /, "→ "));
   };
   await chaos("cut", "B");
   expect(await chaos("reconnect", "A")).toEqual([
     "A is not cut off",
     `B is still cut off. → reconnect B --url ${urls[0]}`,
   ]);
-  expect(await chaos("reconnect")).toEqual(["B is connected again"]);
+  expect(await chaos("reconnect")).toEqual(["B was reconnected"]);
   expect(await chaos("reconnect")).toEqual(["No node is cut off"]);
 
   await chaos("stop", "C");
-  expect((await chaos("crash", "C"))[0]).toBe("C has crashed, and stays down");
+  expect((await chaos("crash", "C"))[0]).toBe("C was killed and will stay down");
   expect(await chaos("start", "B")).toEqual([
     "B is not stopped",
     `C is still stopped. → start C --url ${urls[0]}`,
   ]);
-  expect(await chaos("start")).toEqual(["C is started"]);
+  expect(await chaos("start")).toEqual(["C was started"]);
 
   expect((await chaos("stop", "A"))[1]).toBe(`→ start A --url ${urls[1]}`);
   await fetch(`${urls[1]}/A/chaos/start`, { method: "POST" });
@@ -53,6 +53,6 @@ test("`chaos cut --command` names the node that is cut off as the cause, and not
   expect(await running.ended()).toMatchObject({ code: 0 });
   const [id] = running.lines[0]!.split(" is cut off");
   expect(running.lines[1]).toBe(
-    `SET x=7: ${id} cannot reach a majority, because it is cut off (it may have been carried out, or still be)`,
+    `SET x=7: ${id} cannot reach a majority because it is cut off (outcome unknown: it may have been applied)`,
   );
 });

@@ -138,12 +138,12 @@ test("an unusable client port gives one line that names the flag, and leaves not
   const inUse = start(taken);
   expect(await inUse.ended()).toEqual({ code: 1, signal: null });
   expect(inUse.stderr).toBe(
-    `raft-lite: port ${taken} is in use: stop what listens there, or choose another with --client-port\n`,
+    `raft-lite: port ${taken} is in use: stop the process that is using it, or choose another port with --client-port\n`,
   );
   const same = start(port);
   expect(await same.ended()).toEqual({ code: 2, signal: null });
   expect(same.stderr).toMatch(
-    /^raft-lite: --client-port: \d+ is --port too: clients and nodes need a port each\n/,
+    /^raft-lite: --client-port and --port are both \d+: clients and peers need separate ports\n/,
   );
   server.close();
   const good = start(taken);

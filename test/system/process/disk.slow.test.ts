@@ -77,7 +77,7 @@ describe.runIf(canMount())("a full disk", () => {
     for (let n = 0; n < 20; n++) await other.commandWithRetry(`SET big${n}=${big}`);
     await until("it says that its disk is full", async () => {
       const { status, text } = await call(`${full.url}/health`);
-      return status === 503 && /its disk is full; it goes on by itself/.test(text);
+      return status === 503 && /its disk is full; it resumes automatically/.test(text);
     });
     expect((await call(`${full.url}/livez`)).status).toBe(200);
     expect(full.process.stderr).toMatch(/^raft-lite: The disk of data directory \S+ is full\. [^\n]*\n/);

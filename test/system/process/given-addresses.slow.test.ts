@@ -79,10 +79,10 @@ test.each(["status", "members", "backup file", "kv get key --timeout 1s", "chaos
 );
 
 test("`chaos` contacts a member only if its address is given in --url", async () => {
-  const refusal = { code: 1, stderr: expect.stringContaining("add it to --url") };
+  const refusal = { code: 1, stderr: expect.stringContaining("add this address to --url") };
   expect(await run(gateway, "chaos", "cut", leader.id)).toMatchObject(refusal);
   const both = `${gateway},${leader.url}`;
   expect((await run(both, "chaos", "cut", leader.id)).stdout).toContain(`${leader.id} is cut off`);
   expect(await run(gateway, "chaos", "reconnect")).toMatchObject(refusal);
-  expect((await run(both, "chaos", "reconnect")).stdout).toBe(`${leader.id} is connected again\n`);
+  expect((await run(both, "chaos", "reconnect")).stdout).toBe(`${leader.id} was reconnected\n`);
 });

@@ -31,7 +31,7 @@ test("`raft-lite health` reports only the given node, with the reason if it is u
   const said = await health(sandbox, ["--url", waiting.url], variables);
   expect(said).toContain(`1: raft-lite: ${JSON.parse((await call(`${waiting.url}/health`)).text).reason}`);
   expect(await health(sandbox, [absent], variables)).toContain(`1: raft-lite: cannot reach ${absent}`);
-  expect(await health(sandbox, ["--url", `${absent},${well.url}`])).toMatch(/^2: .*checks one node/);
+  expect(await health(sandbox, ["--url", `${absent},${well.url}`])).toMatch(/^2: .*checks only one node/);
 });
 
 test("`raft-lite health` finds a TLS node from its environment variables, and verifies the certificate of a given URL", {
@@ -68,7 +68,7 @@ test("`health` sends a given token, and gives up on a server that does not answe
   await once(server.listen(port, "127.0.0.1"), "listening");
   writeFileSync(join(sandbox.directory, "token"), "sesame");
   expect(await health(sandbox, [`127.0.0.1:${port}`, "--token-file", "token"])).toMatch(
-    /^1: .*no answer within/,
+    /^1: .*no response within/,
   );
   expect(tokens).toEqual(["Bearer sesame"]);
 });

@@ -38,7 +38,7 @@ test("`kv check` finds a missing key, a stale value and an undeleted key under w
   expect(await runRaftLite(sandbox, urls.join(), ["kv", "check", "same"])).toMatchObject({
     code: 0,
     stdout: "",
-    stderr: "1 key compared on A, B, C: all agree\n",
+    stderr: "1 key compared on A, B, C: no differences\n",
   });
 });
 
@@ -61,7 +61,7 @@ test("a learner needs a URL too", async ({ sandbox }) => {
   expect(await runRaftLite(sandbox, voter, ["kv", "check"])).toMatchObject({
     code: 1,
     stderr:
-      "raft-lite: cannot compare the members: there is no URL for L; every member must be running, and listed in --url\n",
+      "raft-lite: cannot compare the members: no URL for L; every member must be running and listed in --url\n",
   });
 });
 
@@ -72,6 +72,6 @@ test("a token needs only the right to read the prefix", async ({ sandbox }) => {
   expect((await compareMembers(caller, "shop/")).differences).toEqual([]);
   await expect(compareMembers(caller, "")).rejects.toMatchObject({
     code: "forbidden",
-    message: expect.stringContaining("may not read all keys"),
+    message: expect.stringContaining("cannot read all keys"),
   });
 });

@@ -57,7 +57,7 @@ test("`kv put` refuses a wrong duration, and an expiring value above 750,000 byt
   expect(await kv("put size v --ttl 300")).toMatchObject(refused(2, '--ttl: "300" has no unit'));
   expect(await kv("put size v --ttl 5m --expire-in 5m")).toMatchObject(refused(2, "cannot be used with"));
   expect(await kv("put size --file - --ttl 1h", Buffer.alloc(750_001))).toMatchObject(
-    refused(1, "more than 750000 bytes, the limit for a key that expires"),
+    refused(1, "exceeds 750000 bytes, the limit for an expiring key"),
   );
   expect(await client.get("size")).toBeNull();
   const largest = randomBytes(750_000);
@@ -93,6 +93,6 @@ test("`kv import` skips entries that are past, and imports nothing from a file w
   expect((await kv("import -", JSON.stringify([...rows, row("seconds", 1_900_000_000)]))).code).toBe(1);
   expect(await client.keys("past/")).toEqual(["past/kept"]);
   const { code, stderr } = await kv("import -", JSON.stringify(rows));
-  expect([code, stderr]).toEqual([0, "1 key imported; 3 keys skipped as expired\n"]);
+  expect([code, stderr]).toEqual([0, "1 key imported; 3 keys skipped (expired)\n"]);
   expect((await kv("list past/ --values")).stdout).toBe("past/kept\tstored\npast/new\tv\n");
 });

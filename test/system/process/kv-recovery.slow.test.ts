@@ -90,7 +90,7 @@ test("`kv export --from` prints the backup's keys as `kv export` does, without l
 
   await client.delete("then/ü");
   expect((await kv("import - --only-missing", stdout)).stderr).toBe(
-    "1 key imported; 1 key skipped as existing; 1 key skipped as expired\n",
+    "1 key imported; 1 key skipped (already present); 1 key skipped (expired)\n",
   );
   expect((await client.get("then/ü"))?.exactFlags).toBe(2n ** 64n - 1n);
 });
@@ -113,9 +113,9 @@ test("`kv export --from` prints one line and no keys for a backup that it cannot
   };
   save("rotten", rewritten(backup, rotten));
   const causes = {
-    cut: "is damaged",
+    cut: "is corrupt",
     newer: "use a newer",
-    rotten: "damaged data",
+    rotten: "corrupt data",
     none: "ENOENT",
     "-": "pipe",
   };
@@ -163,7 +163,7 @@ test.skipIf(findTool("jq") === null)(
       { key: base64("/etcd/leased"), value: "MQ==", lease: 7587 },
     ].map((row) => ({ ...row, create_revision: 2, mod_revision: 2, version: 1 }));
     const input = JSON.stringify({ header: { revision: 2 }, kvs, count: 3 });
-    const stderr = expect.stringContaining("etcd's JSON");
+    const stderr = expect.stringContaining("etcd JSON");
     expect(await kv("import -", input)).toMatchObject({ code: 1, stderr });
     expect(await kv("import -", JSON.stringify([kvs[0]]))).toMatchObject({ code: 0, stderr });
     const [line] = /jq .*/.exec(blocksOf("docs/start/from-etcd-or-consul.md", "sh")[0]!)!;

@@ -44,7 +44,7 @@ test("`kv get` prints the raw value, or the HTTP API's row with --json, and exit
   expect(await kv("get", "one/a b//ü?")).toMatchObject({ code: 0, stdout: "-5", stderr: "" });
   const row = await (await fetch(`${address}/v1/kv/${encodeURIComponent("one/a b//ü?")}`)).text();
   expect((await kv("get", "one/a b//ü?", "--json")).stdout).toBe(`${row.trim().slice(1, -1)}\n`);
-  const stderr = 'raft-lite: there is no key "one/none"\n';
+  const stderr = 'raft-lite: key "one/none" not found\n';
   expect(await kv("get", "one/none")).toMatchObject({ code: 3, stdout: "", stderr });
 });
 
@@ -58,7 +58,7 @@ test("`kv put` reads values from empty to the maximum size from a file or pipe, 
   expect(await kv("put", "size/dash", "--", "-")).toMatchObject(SILENT);
   expect(await kv("put", "size/empty", "")).toMatchObject(SILENT);
   const refused = await piped(Buffer.alloc(1_048_577), "put", "size/more", "--file", "-");
-  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("more than 1048576 bytes") });
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("exceeds 1048576 bytes") });
   const small = (await client.list("size/")).filter(({ key }) => key !== "size/file");
   expect(small.map((entry) => entry.text())).toEqual(["-", "", "\ufeffa\r\n", "b"]);
 });
@@ -100,7 +100,7 @@ test("`kv put KEY @FILE` stores the text, and warns if that file exists", async 
   writeFileSync(join(sandbox.directory, "settings.json"), "{}");
   expect(await kv("put", "at/file", "@settings.json")).toMatchObject({
     code: 0,
-    stderr: expect.stringContaining("write --file settings.json"),
+    stderr: expect.stringContaining("pass --file settings.json"),
   });
   expect((await client.get("at/file"))?.text()).toBe("@settings.json");
   for (const value of ["@ann", "@"]) expect(await kv("put", "at/name", value)).toMatchObject(SILENT);
@@ -119,7 +119,7 @@ test("`kv get` and `kv list` read with --stale from a node that has lost its maj
   const warned = (code: number, stdout: string) => ({
     code,
     stdout,
-    stderr: expect.stringMatching(/Warning: no node/),
+    stderr: expect.stringMatching(/Warning: none of the responding nodes/),
   });
   expect(await read("get", "old", "--stale")).toMatchObject(warned(0, "v"));
   expect(await read("get", "none", "--stale")).toMatchObject(warned(3, ""));
@@ -132,19 +132,19 @@ test.each([
   [["list", "--limit", "1", "--separator", "/"], 2, "cannot be used with"],
   [["list", "--after", "a", "--separator", "/"], 2, "cannot be used with"],
   [["list", "--reverse", "--separator", "/"], 2, "cannot be used with"],
-  [["list", "--limit", "0"], 2, "not a whole number above 0"],
-  [["delete", "--prefix", ""], 2, "write --all"],
-  [["delete"], 2, "give a key, --prefix or --all"],
-  [["delete", "a", "--all"], 2, "give only one"],
-  [["delete", "--prefix", "a", "--cas", "1"], 2, "--cas guards one key"],
-  [["put", "a"], 2, "give a value or --file"],
+  [["list", "--limit", "0"], 2, "not a positive integer"],
+  [["delete", "--prefix", ""], 2, "pass --all"],
+  [["delete"], 2, "pass a key, --prefix or --all"],
+  [["delete", "a", "--all"], 2, "pass only one"],
+  [["delete", "--prefix", "a", "--cas", "1"], 2, "--cas applies to a single key"],
+  [["put", "a"], 2, "pass a value or --file"],
   [["put", "a", "two", "words"], 2, "too many arguments"],
-  [["put", "a", "b", "--cas", ""], 2, "is no index"],
+  [["put", "a", "b", "--cas", ""], 2, "is not a valid index"],
   [["put", "a", "b", "--flags", "-1"], 2, "--flags"],
-  [["put", "a", "gr\ufffdn"], 2, "not UTF-8"],
+  [["put", "a", "gr\ufffdn"], 2, "not valid UTF-8"],
   [["get", ""], 2, "the key is empty"],
   [["get", "a", "--url", ""], 2, "--url is empty"],
-  [["put", "a", "--file", "missing"], 1, "cannot read missing: there is no such file"],
+  [["put", "a", "--file", "missing"], 1, "cannot read missing: no such file"],
   [["import", "."], 1, "it is a directory"],
 ])("`kv %j` fails with an error that names the cause", async (words, code, cause) => {
   const ran = await kv(...words);
@@ -265,7 +265,10 @@ test("the aliases set, ls, rm and del work, and a Unicode dash in a key or value
 
 test("`raft-lite lock` warns if one of its own flags is placed after the command that it should run", async () => {
   const ran = await runRaftLite(sandbox, address, ["lock", "late", "echo", "--try"]);
-  expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining("--try is read as a flag of lock") });
+  expect(ran).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining("--try is treated as a flag of the lock command"),
+  });
 });
 
 test("`raft-lite locks` lists the clients that are waiting for a lock", async () => {

@@ -232,9 +232,7 @@ describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", { tags:
     mkdirSync(join(home, "node_modules/preact"));
     const output = launch("exit");
     expect(await once(output.process, "close")).toEqual([1, null]);
-    expect(output.stderr).toMatch(
-      /^raft-lite needs Node 22\.18 or newer and this is \S+: install Node 24\n$/,
-    );
+    expect(output.stderr).toMatch(/^raft-lite needs Node 22\.18 or newer \(found \S+\); install Node 24\n$/);
   });
 
   test("the launcher finds a pinned Node that npm has not linked", async () => {
@@ -310,7 +308,7 @@ describe("the launcher of the package", () => {
     async () => {
       const output = run(old!, [join(home, "bin/raft-lite.js"), "exit"]);
       expect(await once(output.process, "close")).toEqual([1, null]);
-      expect(output.stderr).toMatch(/^raft-lite needs Node 22\.12 or newer and this is v\d+\.\d+\.\d+\n$/);
+      expect(output.stderr).toMatch(/^raft-lite needs Node 22\.12 or newer \(found v\d+\.\d+\.\d+\)\n$/);
     },
   );
 });

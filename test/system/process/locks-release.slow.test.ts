@@ -44,7 +44,7 @@ test("`lock` and `locks` say how to free the lock of a killed holder, also after
       said(75, ` locks release deploy --session ${session}\n`),
     );
   const waiter = sandbox.raftLite("waiter", ["lock", "deploy", "--url", url, "--", "true"]);
-  expect(await waiter.line(/waiting for the lock "deploy", which "ci"/)).toContain(
+  expect(await waiter.line(/waiting for lock "deploy", held by "ci"/)).toContain(
     `locks release deploy --session ${session} --url ${url}`,
   );
   waiter.signal("SIGTERM");
@@ -53,7 +53,7 @@ test("`lock` and `locks` say how to free the lock of a killed holder, also after
   expect(refused).toMatchObject(said(1, "lock-delay of 60 s is shorter than its TTL of 3600 s"));
   expect(refused.stderr).toContain(`--session ${session} --force`);
   expect(await release("deploy", "--force")).toMatchObject(said(0, "after its lock-delay of 60 s"));
-  expect(await release("deploy")).toMatchObject(said(3, "its lock-delay is running"));
+  expect(await release("deploy")).toMatchObject(said(3, "its lock-delay is still in effect"));
   expect((await run("locks")).stderr).toBe("");
 });
 
@@ -80,6 +80,6 @@ test("`locks release` warns of a session without a TTL", async () => {
     `locks release --session ${session} -- -endless`,
   );
   const ended = await release("--", "-endless");
-  expect(ended).toMatchObject(said(0, "is free now: its lock-delay is 0 s"));
+  expect(ended).toMatchObject(said(0, "is free now because its lock-delay is 0 s"));
   expect(ended.stderr).toContain("no TTL");
 });

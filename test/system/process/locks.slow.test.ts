@@ -79,7 +79,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     expect(pids.filter(isAlive)).toEqual([]);
     running.signal("SIGCONT");
     expect(await running.ended()).toMatchObject({ code: 76 });
-    await fails(2, "from 2s to 24h", "short", "--ttl", "1999ms", "--", "true");
+    await fails(2, "between 2s and 24h", "short", "--ttl", "1999ms", "--", "true");
   });
 
   test("clients get a lock in queue order, a killed client is skipped, and the others exit and leave no session", async () => {
@@ -115,7 +115,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     await using _next = await client.lock("deleted");
     expect(pids.filter(isAlive)).toEqual([]);
     expect(await running.ended()).toMatchObject({ code: 76 });
-    expect(running.stderr).toContain('the lock "deleted" is lost');
+    expect(running.stderr).toContain('the lock "deleted" was lost');
   });
 
   test("`raft-lite lock` passes arguments, fencing token and signals to its command, and returns its exit code", async () => {
@@ -124,7 +124,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     const [pid, token, ...words] = (await running.line(/^\d/)).split(" ");
     expect(Number(token)).toBe((await client.get("job"))?.createIndex);
     expect(words).toEqual(["--peers", "a", "--version"]);
-    await fails(75, "is taken", "job", "--try", "--", "true");
+    await fails(75, "is already held", "job", "--try", "--", "true");
 
     // Watch the waiter's requests through a proxy. Its session appears in the list before the waiter learns the id, which it
     // needs to end the session.
@@ -145,9 +145,9 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     running.signal("SIGINT");
     expect(await running.ended()).toMatchObject({ code: 7 });
     expect(isAlive(pid!)).toBe(false);
-    await fails(127, "no such program", "job", "--try", "--", "./missing");
+    await fails(127, "command not found", "job", "--try", "--", "./missing");
     expect(await client.get("job")).toBeNull();
-    await fails(2, "from 2s to 24h", "job", "--ttl", "30", "--", "true");
+    await fails(2, "between 2s and 24h", "job", "--ttl", "30", "--", "true");
   });
 });
 

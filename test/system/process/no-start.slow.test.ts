@@ -39,7 +39,7 @@ describe.concurrent("a port in use", () => {
     sandbox.atEnd(() => server.close());
     await expectOneLine(sandbox.raftLite("A", ["node", "--id", "A", "--port", String(second)]), /is in use/);
     const start = sandbox.raftLite("start", ["start", "--port", String(first)]);
-    await expectOneLine(start, new RegExp(`port ${second} is in use: .*--port`));
+    await expectOneLine(start, new RegExp(`port ${second} is in use; .*--port`));
   });
 });
 
@@ -83,7 +83,7 @@ describe.concurrent("a data directory", () => {
       writeFileSync(join(node.dataDirectory, entry.name), "something else entirely\n".repeat(1000));
     }
     const again = node.start();
-    await expectOneLine(again, /is damaged|made by another program/);
+    await expectOneLine(again, /is damaged|created by another program/);
   });
 
   // Root may read everything, so the test runs the node as another user.
@@ -116,7 +116,7 @@ describe.concurrent("an invalid node id", () => {
       expect(await node.ended()).toEqual({ code: 2, signal: null });
       const [line, usage] = node.stderr.split("\n");
       expect(line).toMatch(
-        /^raft-lite: --id: ".*" (is not 1 to 32 of the characters|is the name of a route)/,
+        /^raft-lite: --id: ".*" (must be 1 to 32 characters from|is reserved as a route name)/,
       );
       expect(usage).toMatch(/^Run '.* node --help' for usage\.$/);
       expect(node.stderr).not.toContain("\u001b");

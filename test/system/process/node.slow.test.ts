@@ -108,7 +108,9 @@ describe("a node's process", () => {
     node.child.kill("SIGTERM");
     expect(await node.ended).toBe(0);
     expect(
-      node.stderr().match(/^warning: a token alone keeps nobody out.* --secret-file$/gm) ?? [],
+      node
+        .stderr()
+        .match(/^warning: a token alone does not secure the cluster.* --secret-file to all nodes$/gm) ?? [],
     ).toHaveLength(warnings);
     expect(node.stderr()).not.toContain("a-word");
   });

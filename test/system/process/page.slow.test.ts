@@ -176,7 +176,8 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     const notice = seen.page.getByRole("region", { name: "Disk space" });
     await until(
       "the page says that writes are refused",
-      async () => (await put()) === 507 && (await notice.innerText()).includes("Full: writes are refused."),
+      async () =>
+        (await put()) === 507 && (await notice.innerText()).includes("Storage is full. Writes are rejected;"),
     );
   });
 
@@ -221,7 +222,9 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
       "token",
     ]);
     expect(await refused.ended()).toMatchObject({ code: 1 });
-    expect(refused.stderr).toContain("allows no faults: start it with RAFT_CHAOS=1");
+    expect(refused.stderr).toMatch(
+      /fault injection is disabled on \S+\. Start a Node process with RAFT_CHAOS=1/,
+    );
   });
 });
 

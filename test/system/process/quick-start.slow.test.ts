@@ -86,5 +86,5 @@ test.skipIf(IS_WINDOWS)("the quick start's commands print what it shows", async 
   const afterKill = await outputOf(kill!);
   // A follower may show the put a moment later, which changes only numbers.
   expectShown(anonymous(afterKill), anonymous(linesOf(status!)));
-  expect(await outputOf(restart!)).toEqual([expect.stringMatching(/^[ABC] is started$/)]);
+  expect(await outputOf(restart!)).toEqual([expect.stringMatching(/^[ABC] was started$/)]);
 });

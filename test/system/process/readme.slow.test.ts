@@ -22,7 +22,7 @@ function anonymous(text: string): string {
     .replace(/(?<="term":)\d+|(?<="leader":")[ABC]|^[ABC]\b|(?<=start )[ABC]$/gm, "_")
     .replace(/(?<="state":")Leader/, "Follower")
     .replace(/(?<="commitIndex":0,).*/, "…}")
-    .replace(/(?<=To end it: ).* chaos/, "npx raft-lite chaos");
+    .replace(/(?<=To undo: ).* chaos/, "npx raft-lite chaos");
 }
 
 /** Runs the commands as a user pastes them, and returns what a terminal would show. */

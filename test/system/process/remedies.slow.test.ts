@@ -50,7 +50,7 @@ describe("`npm start`", () => {
     sandbox.atEnd(() => server.close());
     const line = await printed(
       type(sandbox, `npm start -- ${flags}`, CHECKOUT),
-      /is in use: .* with: (npm .*)/,
+      /is in use; .* with: (npm .*)/,
     );
     await type(sandbox, line, CHECKOUT).line(`[Node A] Started on port ${port + 10}`);
     expect(existsSync(join(directory, "A"))).toBe(true);
@@ -76,7 +76,7 @@ describe("`npm start`", () => {
     const { port, directory, flags } = await place(sandbox);
     writeFileSync(directory, "");
     const refused = type(sandbox, `npm start -- ${flags}`, CHECKOUT);
-    const line = await printed(refused, /may write to, and run: (npm .*)/);
+    const line = await printed(refused, /choose a writable DIR and run: (npm .*)/);
     const other = line.replace("--data-dir DIR", `--data-dir '${directory}-2'`);
     await type(sandbox, other, CHECKOUT).line(`[Node A] Started on port ${port}`);
   });
@@ -88,7 +88,7 @@ describe("`npm start`", () => {
       const typed = `npm start ${flag.replace("PORT", String(port))} -- --nodes 1 --data-dir '${directory}'`;
       const line = await printed(
         type(sandbox, typed, CHECKOUT),
-        /npm has kept --port for itself\. Run: (.*)/,
+        /npm treated --port as its own configuration\. Run: (.*)/,
       );
       await type(sandbox, line, CHECKOUT).line(`[Node A] Started on port ${port}`);
     },
@@ -98,7 +98,9 @@ describe("`npm start`", () => {
     sandbox,
   }) => {
     const refused = type(sandbox, "npm start --nodes 0 --port 0", CHECKOUT);
-    await refused.line(/kept --nodes and --port for itself: type the same flags behind npm start --$/);
+    await refused.line(
+      /treated --nodes and --port as its own configuration; pass the same flags after npm start --$/,
+    );
   });
 
   test("`npm start`'s command to delete the data works when npm was run from another directory", async ({
@@ -111,7 +113,7 @@ describe("`npm start`", () => {
     const running = type(sandbox, `npm --prefix '${CHECKOUT}' start -- ${flags}`, deep);
     await running.line(/Became Leader/);
     await interrupt(running);
-    await succeeds(type(sandbox, await printed(running, /^Afresh: +CTRL\+C, then (.*)/), deep));
+    await succeeds(type(sandbox, await printed(running, /^Reset: +press Ctrl\+C, then run (.*)/), deep));
     expect(existsSync(join(sandbox.directory, "state"))).toBe(false);
   });
 });
@@ -212,7 +214,7 @@ describe("how suggested commands invoke the CLI", () => {
     sandbox,
   }) => {
     const refused = sandbox.raftLite("node", ["node", "--id", "A", "--tls-cert", "node.pem"]);
-    const line = await printed(refused, /To make them, see (.*)/);
+    const line = await printed(refused, /To create them, see (.*)/);
     expect(line).not.toContain("npx");
     expect(await succeeds(type(sandbox, line))).toMatch(/^Usage: raft-lite certs/);
   });
@@ -223,7 +225,9 @@ test("the environment variable that `chaos` suggests enables fault injection", a
   const cut = () => sandbox.raftLite("chaos", ["chaos", "cut", "A", "--url", `127.0.0.1:${port}`]);
   const plain = sandbox.node({ id: "A", port, words: [] });
   await plain.start().line(/Became Leader/);
-  const [name, value] = (await printed(cut(), /allows no faults: start it with (\S+)/)).split("=");
+  const [name, value] = (
+    await printed(cut(), /fault injection is disabled on \S+\. Start a Node process with (\S+),/)
+  ).split("=");
   await plain.stop();
   await sandbox
     .node({ id: "A", port, words: [], env: { [name!]: value } })
@@ -231,7 +235,5 @@ test("the environment variable that `chaos` suggests enables fault injection", a
     .line(/Became Leader/);
   const done = cut();
   await succeeds(done);
-  expect(await succeeds(type(sandbox, await printed(done, /^To end it: (.*)/)))).toBe(
-    "A is connected again\n",
-  );
+  expect(await succeeds(type(sandbox, await printed(done, /^To undo: (.*)/)))).toBe("A was reconnected\n");
 });

@@ -68,7 +68,7 @@ test("if a backup is restored on all three nodes, each refuses to start and prin
   await untilVoters(`http://127.0.0.1:${ports[1]}`, ["A", "B", "C"]);
 
   const joining = await ends(sandbox, `${usual(0)} --join 127.0.0.1:${ports[1]}`, 1);
-  expect(joining.stderr).toContain("A node joins with an empty directory");
+  expect(joining.stderr).toContain("To join, start with an empty directory");
   await first!.kill();
   await type(sandbox, `${usual(1)} --peers ${list}`).line(`[Node B] Started on port ${ports[1]}`);
   await untilVoters(`http://127.0.0.1:${ports[1]}`, ["A", "B", "C"]);
@@ -144,7 +144,7 @@ test("a closed pipe, a full disk or a truncated response fails a backup with a o
 }) => {
   const from = `--url ${await source(sandbox)}`;
   const gone = await ends(sandbox, `raft-lite backup - ${from} | head -c 1 > /dev/null`, 1);
-  expect(gone.stderr).toBe("raft-lite: cannot write standard output: its reader has gone\n");
+  expect(gone.stderr).toBe("raft-lite: cannot write standard output: broken pipe\n");
   const limited = await ends(sandbox, `trap '' XFSZ; ulimit -f 390; raft-lite backup - ${from} > file`, 1);
   expect(limited.stderr).toBe("raft-lite: cannot write standard output: EFBIG\n");
 
@@ -153,7 +153,7 @@ test("a closed pipe, a full disk or a truncated response fails a backup with a o
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as AddressInfo;
   const cut = await ends(sandbox, `raft-lite backup - --url 127.0.0.1:${port} > file`, 1);
-  expect(cut.stderr).toMatch(/^raft-lite: .* its end is missing.*\n$/);
+  expect(cut.stderr).toMatch(/^raft-lite: .* it is truncated.*\n$/);
 });
 
 test("restoring from a truncated, corrupt or empty pipe leaves the directory unchanged", async ({
@@ -172,7 +172,7 @@ test("restoring from a truncated, corrupt or empty pipe leaves the directory unc
       `${writer} | raft-lite restore - --id N --data-dir ${directory}`,
       1,
     );
-    expect(stderr).toMatch(/^raft-lite: standard input is (damaged|no backup).*\n$/);
+    expect(stderr).toMatch(/^raft-lite: standard input is (corrupt|not a Raft Lite backup).*\n$/);
     expect(existsSync(join(sandbox.directory, "new"))).toBe(false);
     expect(readdirSync(join(sandbox.directory, "empty"))).toEqual([]);
   }

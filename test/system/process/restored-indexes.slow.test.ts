@@ -20,7 +20,7 @@ test("the CLI accepts and prints the 16-digit indexes of a restored cluster", as
   expect(String(first)).toHaveLength(16);
   expect((await run("kv", "put", "k", "2", "--cas", first)).code).toBe(0);
   expect((await run("kv", "delete", "k", "--cas", first)).code).toBe(3);
-  expect((await run("kv", "delete", "k", "--cas", 2 ** 53)).stderr).toContain("is no index");
+  expect((await run("kv", "delete", "k", "--cas", 2 ** 53)).stderr).toContain("is not a valid index");
   expect((await run("kv", "delete", "k", "--cas", await modifyIndex())).code).toBe(0);
   const locked = await run("lock", "job", "--", PINNED_NODE, "-p", "process.env.RAFT_LOCK_TOKEN");
   expect(Number(locked.stdout)).toBeGreaterThan(first);

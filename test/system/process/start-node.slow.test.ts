@@ -358,7 +358,7 @@ describe("a failed start leaves nothing behind", () => {
       const options = { id: "B", port: ports[0]!, stateMachine: tally.create() };
       await expect(start({ ...options, clientPort: first.port })).rejects.toMatchObject({
         code: "port-in-use",
-        message: expect.stringContaining("the option clientPort"),
+        message: expect.stringContaining("the clientPort option"),
       });
       // The failed start has released the peer port and the data directory.
       await start(options);

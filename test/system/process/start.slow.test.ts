@@ -72,14 +72,14 @@ describe.concurrent("`start`", () => {
     const said = running.stdout.split("\n\n")[0]!.split("\n");
     const url = (at: number) => `http://127.0.0.1:${port + at}`;
     expect(said).toEqual([
-      `3 nodes on this machine, state under ${directory}. CTRL+C stops all.`,
+      `Starting 3 nodes (data in ${directory}). Press Ctrl+C to stop.`,
       `  A  ${url(0)}`,
       `  B  ${url(1)}`,
       `  C  ${url(2)}`,
-      `Watch:   ${url(0)}/ in a browser`,
+      `Web UI:  ${url(0)}/`,
       `Try:     curl -X POST ${url(0)}/command -d '{"cmd":"SET x=5"}'`,
       `         curl ${url(1)}/status`,
-      `Afresh:  CTRL+C, then rm -r '${directory}'`,
+      `Reset:   press Ctrl+C, then run rm -r '${directory}'`,
     ]);
     if (hasCurl) {
       const lines = said.flatMap((line) => /(curl .*)$/.exec(line)?.[1] ?? []);
@@ -164,9 +164,9 @@ describe.concurrent("`start`", () => {
     await cluster.converged();
     const chaos = (...words: string[]) =>
       sandbox.raftLite("chaos", ["chaos", ...words, "--url", `127.0.0.1:${port}`]);
-    await chaos("stop", "B").line("B has crashed, and stays down");
+    await chaos("stop", "B").line("B was killed and will stay down");
     await running.line("[Node B] Crashed on request (kill -9)");
-    await chaos("start").line("B is started");
+    await chaos("start").line("B was started");
     await cluster.converged();
   });
 
@@ -190,8 +190,8 @@ describe.concurrent("`start`", () => {
     expect(await one.ended()).toEqual({ code: 1, signal: null });
     // The suggested shell command is masked here, because remedies.slow.test.ts runs it.
     expect(one.stderr.replace(/`.* start --nodes 3 .*`/, "LINE")).toBe(
-      `raft-lite: ${directory} holds a cluster of 3, not 1: start it with LINE, take another --data-dir, ` +
-        `or start afresh with rm -r '${directory}'\n`,
+      `raft-lite: ${directory} contains a 3-node cluster, not a 1-node cluster; start it with LINE, pass a different --data-dir, ` +
+        `or reset it with rm -r '${directory}'\n`,
     );
   });
 
@@ -251,7 +251,7 @@ describe("`raft-lite status` and `raft-lite command`", () => {
     await one.kill();
     const without = status(...urls);
     expect(await without.ended()).toEqual({ code: 0, signal: null });
-    expect(without.stdout).toContain(`${one.url}  (nobody listens there)`);
+    expect(without.stdout).toContain(`${one.url}  (connection refused)`);
     const gone = command("SET x=7", "--url", one.url);
     expect(await gone.ended()).toEqual({ code: 1, signal: null });
     expect(gone.stderr).toMatch(/^raft-lite: cannot reach [^\n]*\n$/);
@@ -264,7 +264,7 @@ describe("`raft-lite status` and `raft-lite command`", () => {
     const refused = command("SET x=8", "--url", leader.url);
     expect(await refused.ended()).toEqual({ code: 1, signal: null });
     expect(refused.stderr).toMatch(
-      /^raft-lite: no leader [^\n]* \(it may have been carried out, or still be\)\n$/,
+      /^raft-lite: timed out waiting for a leader; [^\n]* \(outcome unknown: it may have been applied\)\n$/,
     );
   });
 });

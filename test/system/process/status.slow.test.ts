@@ -22,7 +22,7 @@ test("`status` with one address shows all members and their releases, and no lag
     expect(json.nodes[0].status.node).toBe(asked);
     expect(rows.toSorted().map((row) => [row[0], row[6], row[8]])).toEqual(
       cluster.nodes.map(({ id }) =>
-        id === dead.id ? [id, "-", "(nobody listens there)"] : [id, "0", RELEASE],
+        id === dead.id ? [id, "-", "(connection refused)"] : [id, "0", RELEASE],
       ),
     );
     expect([code, stdout.trimEnd().split("\n").at(-1)]).toEqual([0, `2 of 3 nodes follow ${leader.id}`]);

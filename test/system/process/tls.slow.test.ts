@@ -67,7 +67,9 @@ test("three nodes with TLS serve every CLI command, and reject a certificate fro
     expect(await cli(line)).toMatch(/^0: /);
   }
   expect(await cli(`status ${listed.join()}`, { RAFT_CA: "own/ca.pem" })).toMatch(/^0: .*Leader/s);
-  expect(await cli(`status ${url} ${listed[1]}`)).toMatch(/^1: .*not signed by a CA that --ca.*speaks TLS/s);
+  expect(await cli(`status ${url} ${listed[1]}`)).toMatch(
+    /^1: .*not signed by a CA that --ca.*requires TLS/s,
+  );
 
   const leader = await until("a leader", async () =>
     (await members()).find(({ state }) => state === "Leader"),

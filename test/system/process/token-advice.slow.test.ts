@@ -40,27 +40,27 @@ test.each([
 ])("`%s` names --token-file after a 401", async (line) => {
   expect(await run(line)).toMatchObject({
     code: 1,
-    stderr: expect.stringMatching(/^raft-lite: .*; give the token by --token-file FILE\n$/),
+    stderr: expect.stringMatching(/^raft-lite: .*; pass --token-file FILE\n$/),
   });
 });
 
 test("the advice tells a wrong token from one in a variable that is not read", async () => {
   expect((await run("kv get a --token-file wrong")).stderr).toContain(
-    "check the token in the file of --token-file",
+    "check the token in the file passed to --token-file",
   );
   vi.stubEnv("RAFT_TOKEN", tokenOf("admin"));
   const { stderr } = await run("kv get a").finally(() => vi.unstubAllEnvs());
-  expect(stderr).toContain("--token-file FILE, because RAFT_TOKEN is not read");
+  expect(stderr).toContain("--token-file FILE (RAFT_TOKEN is ignored)");
 });
 
 test("`status` calls the state unknown after a 401, and not a missing quorum", async () => {
   const { code, stdout } = await run("status");
   expect(code).toBe(1);
-  expect(stdout).toMatch(/\nthe cluster's state is unknown: .*asks for a token.*--token-file.*\n$/);
+  expect(stdout).toMatch(/\nthe cluster's state is unknown: .*requires a token.*--token-file.*\n$/);
   expect(stdout).not.toContain("quorum");
   expect(JSON.parse((await run("status --json --token-file wrong")).stdout)).toMatchObject({
     quorum: null,
-    summary: expect.stringContaining("refuses the token"),
+    summary: expect.stringContaining("rejected the token"),
   });
 });
 
