@@ -179,7 +179,7 @@ export const EC2_USE: CommandUse = {
     expect(await ec2("command GET x", 1)).toContain("no node is reachable");
     await ec2("logs --node A");
     expect(await ec2("stop A --force")).toContain("A is stopped");
-    expect(await ec2("start Z", 2)).toContain("it has A, B, C");
+    expect(await ec2("start Z", 2)).toContain("expected one of A, B, C");
     expect(await ec2("lab --yes", 1)).toContain("the lab needs three healthy nodes");
     expect(await ec2("update --yes --wait 0")).toContain("nothing to do");
     await ec2("replace B --yes --wait 0");
