@@ -14,14 +14,14 @@ test.each([
 });
 
 test.each([
-  ["*", /every site/],
-  ["null", /every site/],
-  ["tools.example", /write scheme, host and port/],
-  ["localhost:3000", /write scheme/],
-  ["https://tools.example/page", /write scheme/],
-  ["https://tools.example:99999", /write scheme/],
-  ["https://*.example", /write scheme/],
-  ["https://user@tools.example", /write scheme/],
+  ["*", /any site/],
+  ["null", /any site/],
+  ["tools.example", /specify the scheme, host and port/],
+  ["localhost:3000", /specify the scheme/],
+  ["https://tools.example/page", /specify the scheme/],
+  ["https://tools.example:99999", /specify the scheme/],
+  ["https://*.example", /specify the scheme/],
+  ["https://user@tools.example", /specify the scheme/],
   [" , ", /is empty/],
 ])("the invalid origin %j is rejected with a one-line error", (typed, expected) => {
   const read = () => readOrigins("--allow-origin", [typed]);

@@ -21,13 +21,13 @@ test.for(["", "GB", "-1GB", "10 apples", "1e9", "1,5GB", "10GB 5", "0x10", "10iB
   "%j is rejected as a size",
   (text) => {
     expect(() => read(text)).toThrow(
-      `--quota: "${text}" is no size: write e.g. 10GB, 512MiB, or bytes alone`,
+      `--quota: "${text}" is not a valid size; use a value such as 10GB, 512MiB, or a number of bytes`,
     );
   },
 );
 
 test("a size out of range is refused with the range", () => {
-  expect(() => read("0")).toThrow('--quota: "0" is out of range: it is at least 1 kB and at most 1000 TB');
+  expect(() => read("0")).toThrow('--quota: "0" is out of range; it must be between 1 kB and 1000 TB');
 });
 
 test.for([

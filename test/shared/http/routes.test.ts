@@ -136,8 +136,8 @@ describe.each(FACES)("routes over %s", (_name, open) => {
         ...["# HELP raft_lite_commands_total Commands applied.", "# TYPE raft_lite_commands_total counter"],
         ...["raft_lite_commands_total 12", "# HELP raft_lite_term Current term."],
         ...["# TYPE raft_lite_term gauge", "raft_lite_term 3"],
-        ...["# HELP raft_lite_sessions Sessions that have not ended.", "# TYPE raft_lite_sessions gauge"],
-        ...["raft_lite_sessions 0", "# HELP raft_lite_locks Keys that a session holds."],
+        ...["# HELP raft_lite_sessions Active sessions.", "# TYPE raft_lite_sessions gauge"],
+        ...["raft_lite_sessions 0", "# HELP raft_lite_locks Keys locked by a session."],
         ...["# TYPE raft_lite_locks gauge", "raft_lite_locks 0", ""],
       ].join("\n"),
     );

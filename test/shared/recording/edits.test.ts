@@ -110,7 +110,7 @@ describe("tampered recordings", () => {
     const second = ofNode(files, "A")[1]!;
     const verdict = await verdictOf(files.filter((file) => file !== second));
     expect(brokenRules(verdict)).toContain("recording-chain");
-    expect(verdict.findings[0]?.message).toBe("A: between files 1 and 3 at least one is missing");
+    expect(verdict.findings[0]?.message).toBe("A: at least one file is missing between files 1 and 3");
   });
 
   test("`verify` detects two files whose names were swapped", async () => {
@@ -120,7 +120,7 @@ describe("tampered recordings", () => {
     const verdict = await verdictOf(files);
     expect(brokenRules(verdict)).toContain("recording-chain");
     expect(verdict.findings[0]?.message).toMatch(
-      new RegExp(`^A: this is file ${two.segment} of node A, .* under another name$`),
+      new RegExp(`^A: the file name does not match its header \\(file ${two.segment} of node A, .*\\)$`),
     );
   });
 
@@ -138,7 +138,7 @@ describe("tampered recordings", () => {
     file.lines = lines;
     const { findings, gaps } = await verdictOf(files);
     expect(findings[0]).toMatchObject({
-      message: "B: this is not what was written after the record before",
+      message: "B: checksum mismatch: this is not the record that was written after the previous one",
       records: [
         { path: file.path, line: 2, text: lines[1] },
         { path: file.path, line: 3, text: lines[2] },
@@ -208,7 +208,7 @@ describe("forgeries with valid checksums", () => {
     const verdict = await verdictOf(forged, others);
     expect(brokenRules(verdict)).toContain("committed-never-changes");
     expect(verdict.findings.map(({ message }) => message).join("\n")).toMatch(
-      /comes back without entry \d+ of term \d+, which it called committed/,
+      /came back without entry \d+ of term \d+, which it had reported as committed/,
     );
   });
 
@@ -305,7 +305,7 @@ describe("accepted as a gap", () => {
     expect(verdict.gaps).toContainEqual(
       expect.objectContaining({
         kind: "missing",
-        message: expect.stringContaining(`no recording of ${node}`),
+        message: expect.stringContaining(`no recording found for ${node}`),
       }),
     );
   });

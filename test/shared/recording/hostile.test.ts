@@ -28,7 +28,7 @@ test("`verify` stops reading an endless line at the length limit", async () => {
   const verdict = await verdictOf([new Endless("A", "storeA", 1, "")]);
   expect(brokenRules(verdict)).toEqual(["recording-chain"]);
   expect(verdict.findings[0]?.message).toBe(
-    `A: this is longer than any record: ${maxLineBytes} bytes and more`,
+    `A: the line is too long to be a record (${maxLineBytes} bytes or more)`,
   );
   // The file is read twice: once to check it, and once to quote the bad line.
   expect(chunks).toBeLessThanOrEqual((2 * maxLineBytes) / chunk.length + 4);
@@ -63,18 +63,18 @@ describe("oversized and deeply nested JSON", () => {
     [
       "a deeply nested event",
       `{"seq":0,"wall":0,"at":0,"event":${deep}}`,
-      "no event that this version knows: object",
+      "event object is unknown to this version",
     ],
-    ["an event name of 100,000 characters", `{"seq":0,"event":"${"x".repeat(100_000)}"}`, 'knows: "xxx'],
+    ["an event name of 100,000 characters", `{"seq":0,"event":"${"x".repeat(100_000)}"}`, 'event "xxx'],
     [
       "a deeply nested version",
       `{"format":"raft-lite-recording","version":${deep}}`,
-      "no event that this version knows",
+      "is unknown to this version",
     ],
     [
       "a version that is not a string",
       '{"format":"raft-lite-recording","version":{"toString":1,"valueOf":1}}',
-      "no event that this version knows",
+      "is unknown to this version",
     ],
   ])("`verify` rejects a hostile line with a short message: %s", async (_what, line, message) => {
     const verdict = await verdictOf([sealed(line)]);

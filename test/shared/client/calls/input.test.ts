@@ -329,7 +329,7 @@ describe("response parsing", () => {
     );
     const error = (await failure(client.command("FOO"))) as ClientError;
     expect(error).toMatchObject({ code: "unknown-verb", status: 400, outcome: "none" });
-    expect(error.message).toBe(`the write was not carried out; ${A}: 400 unknown verb "FOO"`);
+    expect(error.message).toBe(`the write was not applied; ${A}: 400 unknown verb "FOO"`);
     expect(error.attempts).toEqual([
       { node: A, status: 400, said: '400 unknown verb "FOO"', outcome: "none" },
     ]);

@@ -16,7 +16,7 @@ test("a list that is too large for one string says so, and is not read again", {
   const error = {
     code: "list-too-large",
     outcome: "none",
-    message: expect.stringContaining("longer prefixes, or page through it with scan()"),
+    message: expect.stringContaining("longer prefixes, or paginate with scan()"),
   };
   await expect(perform(caller, listCall(""))).rejects.toMatchObject(error);
   await expect(perform(caller, keysCall(""))).rejects.toMatchObject(error);

@@ -78,7 +78,7 @@ describe("a write", () => {
       const error = await failure(put(client));
       expect(error).toBeInstanceOf(UnknownOutcomeError);
       expect(error).toMatchObject({ outcome: "unknown", details: { outcome: "unknown" } });
-      expect((error as UnknownOutcomeError).message).toContain("may have been carried out, or may yet be");
+      expect((error as UnknownOutcomeError).message).toContain("may have been carried out, or may still be");
       expect((error as UnknownOutcomeError).attempts).toHaveLength(1);
       expect(network.calls).toHaveLength(1);
     },
@@ -373,7 +373,7 @@ test("an error message is one line, even if the node's text has line breaks", as
   );
   const { message, attempts } = (await failure(put(client))) as ClientError;
   const words = "400 no\\r\\n\\u001b[31mERROR\\u2028all is lost";
-  expect(message).toBe(`the write was not carried out; ${A}: ${words}`);
+  expect(message).toBe(`the write was not applied; ${A}: ${words}`);
   expect(attempts).toMatchObject([{ said: words }]);
 });
 

@@ -125,22 +125,22 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
   });
 
   test("the error for an empty body shows an example request", async () => {
-    expect((await post("")).body.detail).toBe('the request body is empty; send e.g. {"cmd":"SET x=5"}');
+    expect((await post("")).body.detail).toBe('the request body is empty; example: {"cmd":"SET x=5"}');
   });
 
   test.each([
-    ["'{cmd:SET x=5}'", "the shell has changed the quotes"],
-    ["{cmd:SET", "the shell has changed the quotes"],
-    [`'{"cmd":"SET x=5"}'`, "the shell has changed the quotes"],
-    ['{\\"cmd\\":\\"SET x=5\\"}', "leave them out"],
-    ["{'cmd':'SET x=5'}", "JSON takes double quotes"],
-    ["{“cmd”:”SET x=5”}", "those of a PDF or a text document"],
-    ["{cmd", "the request body is not JSON"],
+    ["'{cmd:SET x=5}'", "the shell changed the quotes"],
+    ["{cmd:SET", "the shell changed the quotes"],
+    [`'{"cmd":"SET x=5"}'`, "the shell changed the quotes"],
+    ['{\\"cmd\\":\\"SET x=5\\"}', "omit them"],
+    ["{'cmd':'SET x=5'}", "JSON requires double quotes"],
+    ["{“cmd”:”SET x=5”}", "curly quotes, as in a PDF or a document"],
+    ["{cmd", "the request body is not valid JSON"],
   ])("the error for the body %s explains what is wrong with its quotes", async (body, cause) => {
     const { status, body: problem } = await post(body);
     expect(status).toBe(400);
     expect(problem.detail).toContain(cause);
-    expect(problem.detail).toMatch(/; send e\.g\. \{"cmd":"SET x=5"\}$/);
+    expect(problem.detail).toMatch(/; example: \{"cmd":"SET x=5"\}$/);
   });
 
   test.each([

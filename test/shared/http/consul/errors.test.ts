@@ -26,15 +26,21 @@ const BAD: [path: string, status: number, code: string, begins: string, bodies: 
   ["session/create", 500, "unknown-member", "Missing node", [{ Node: "Z" }]],
   ["session/create?dc=dc2", 500, "unknown-datacenter", "No path to datacenter", [""]],
   ["session/destroy/", 400, "bad-path", "Missing session", [""]],
-  ["session/renew/%ff", 400, "bad-path", "the path", [""]],
+  ["session/renew/%ff", 400, "bad-path", "invalid percent-encoding in the path", [""]],
   ["session/renew/no-uuid", 404, "session-not-found", "Session id", [""]],
   [`kv/a?acquire=${UNKNOWN_SESSION}`, 500, "invalid-session", "invalid session", [""]],
   ["kv/a?acquire=%22%00", 500, "invalid-session", "invalid session", [""]],
   ["kv/a?release", 500, "invalid-session", "missing session", [""]],
   ["kv/a?acquire=x&cas=0", 400, "bad-parameter", "Conflicting flags", [""]],
   ["kv/a?acquire=x&release=x", 400, "bad-parameter", "Conflicting flags", [""]],
-  [`kv/a?acquire=x&flags=${2n ** 64n}`, 400, "bad-parameter", "the parameter flags", [""]],
-  ["kv/?acquire=x", 400, "missing-key", "the key", [""]],
+  [
+    `kv/a?acquire=x&flags=${2n ** 64n}`,
+    400,
+    "bad-parameter",
+    `invalid value "${2n ** 64n}" for parameter flags`,
+    [""],
+  ],
+  ["kv/?acquire=x", 400, "missing-key", "missing key", [""]],
   ["txn", 400, "bad-json", DECODE, ["", "[", "null", {}]],
   ["txn", 400, "bad-field", DECODE, [[null], [{ KV: [] }], [{ Service: {} }]]],
   [
@@ -78,7 +84,7 @@ describe("bad input", () => {
     for (const path of ["agent/service/register", "agent/check/register", "catalog/register"])
       expect(await api.put(path)).toMatchObject({
         status: 404,
-        text: expect.stringContaining("no services"),
+        text: expect.stringContaining("not services"),
       });
   });
 });

@@ -47,7 +47,7 @@ describe.each(FACES)("write conditions over %s", (_name, open) => {
   ])("%s %s %j is rejected, because its condition would be ignored", async (method, path, content) => {
     const { status, text, log } = await send(method, path, content);
     expect([status, log]).toEqual([400, []]);
-    expect(text).toContain("guards nothing here");
+    expect(text).toContain("is not a supported condition here");
   });
 
   test.each<[string, string, string | object]>([

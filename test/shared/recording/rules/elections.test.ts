@@ -21,7 +21,7 @@ describe("elections", () => {
     const verdict = await verdictOf(a, b, c);
     expect(verdict.findings[0]).toMatchObject({
       rule: "election-safety",
-      message: "A and B both lead term 2",
+      message: "A and B were both leader in term 2",
       records: [
         { path: "A-storeA-000001.ndjson", line: 12 },
         { path: "B-storeB-000001.ndjson", line: 13 },
@@ -40,7 +40,7 @@ describe("elections", () => {
     expect(verdict.findings).toMatchObject([
       {
         rule: "election-safety",
-        message: "A and B both lead term 1",
+        message: "A and B were both leader in term 1",
         records: [
           { path: "A-storeA-000001.ndjson", line: 1 },
           { path: "B-storeB-000001.ndjson", line: 1 },
@@ -108,7 +108,7 @@ describe("elections", () => {
     const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toEqual(["one-vote-per-term", "vote-is-durable"]);
     expect(verdict.findings[0]).toMatchObject({
-      message: "C votes in term 2 for A and for B",
+      message: "C voted for both A and B in term 2",
       records: [{ line: 11 }, { line: 14 }],
     });
   });
@@ -118,7 +118,9 @@ describe("elections", () => {
     c.add(...elects("A", 2), { event: "hard-state", term: 2, vote });
     const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toEqual(["one-vote-per-term"]);
-    expect(verdict.findings[0]?.message).toBe(`C changes its vote in term 2 from A to ${vote ?? "nobody"}`);
+    expect(verdict.findings[0]?.message).toBe(
+      `C changed its vote in term 2 from A to ${vote ?? "no candidate"}`,
+    );
   });
 
   test.each(["B", null])("`verify` rejects a vote that has changed to %s after a restart", async (vote) => {
@@ -160,7 +162,9 @@ describe("elections", () => {
     for (const tape of [b, c]) tape.add(...hears("A", 2), ...elects("A", 3));
     const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toEqual(["elected-by-majority"]);
-    expect(verdict.findings[0]?.message).toBe("A leads term 2 without the votes of B, C, of 3 voters");
+    expect(verdict.findings[0]?.message).toBe(
+      "A became leader in term 2 without votes from B, C (3 voters in total)",
+    );
   });
 
   test("`verify` does not count a vote for a voter slot that no node has claimed yet", async () => {
@@ -168,7 +172,7 @@ describe("elections", () => {
     a.add(...wins("A", 2, [["A", "storeA"], ["B", "storeB"], null]));
     b.add(...hears("A", 2), ...elects("A", 3));
     const verdict = await verdictOf(a, b);
-    expect(verdict.findings[0]?.message).toContain("without the votes of B, a slot that nobody has taken");
+    expect(verdict.findings[0]?.message).toContain("without votes from B, an unclaimed voter slot");
   });
 
   test("`verify` accepts an election whose missing votes could lie in a gap of a recording", async () => {

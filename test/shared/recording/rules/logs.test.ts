@@ -61,7 +61,7 @@ describe("logs", () => {
     b.add(...wins("B", 2), progress({ ...entries(11, 11, 2), durable: 11 }), progress({ commit: 11 }));
     const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toContain("state-machine-safety");
-    expect(verdict.findings[0]?.message).toBe("entry 11 is committed with term 1 at A and with term 2 at B");
+    expect(verdict.findings[0]?.message).toBe("entry 11 was committed with term 1 on A and with term 2 on B");
   });
 
   test("`verify` rejects a node that truncates an entry that it knew to be committed", async () => {
@@ -69,7 +69,7 @@ describe("logs", () => {
     c.add({ event: "truncated", from: 10, last: 10 });
     expect((await verdictOf(a, b, c)).findings[0]).toMatchObject({
       rule: "committed-never-changes",
-      message: "C removes its entries 10 to 10; it called entry 10 committed",
+      message: "C removed entries 10 to 10 after reporting entry 10 as committed",
     });
   });
 
@@ -81,7 +81,7 @@ describe("logs", () => {
     c.add(progress({ ...entries(11, 12, 1), durable: 12 }), { event: "truncated", from: 12, last: 12 });
     const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toEqual(["committed-never-changes"]);
-    expect(verdict.findings[0]?.message).toBe("C lost entry 12 of term 1, which A calls committed");
+    expect(verdict.findings[0]?.message).toBe("C lost entry 12 of term 1, which A reported as committed");
     expect(verdict.findings[0]?.records.map(({ path }) => path[0])).toEqual(["A", "C"]);
   });
 
@@ -93,7 +93,9 @@ describe("logs", () => {
     c.add(...wins("C", 2));
     const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toEqual(["leader-completeness"]);
-    expect(verdict.findings[0]?.message).toContain("C leads term 2 without committed entry 12 of term 1");
+    expect(verdict.findings[0]?.message).toContain(
+      "C was leader in term 2 without committed entry 12 of term 1",
+    );
   });
 
   test("`verify` accepts a leader that lacks an entry that was committed in a later term", async () => {
@@ -112,7 +114,7 @@ describe("logs", () => {
     const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toEqual(["committed-on-quorum"]);
     expect(verdict.findings[0]?.message).toBe(
-      "A calls entry 11 of term 1 committed, which was never durable at B, C",
+      "A reported entry 11 of term 1 as committed, but it was never durable on B, C",
     );
   });
 
@@ -166,7 +168,7 @@ describe("logs", () => {
     expect((await verdictOf(a, b)).accepted).toBe(true);
     b.add(...hears("A", 2));
     const verdict = await verdictOf(a, b);
-    expect(verdict.findings[0]?.message).toContain("never durable at B, a slot that nobody has taken");
+    expect(verdict.findings[0]?.message).toContain("never durable on B, an unclaimed voter slot");
   });
 
   test("`verify` accepts a commit without a proven majority if the other voters' recordings are missing or end early", async () => {

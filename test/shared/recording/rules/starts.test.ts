@@ -97,7 +97,7 @@ describe("a restart", () => {
     const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toEqual(["durable-survives-restart"]);
     expect(verdict.findings[0]).toMatchObject({
-      message: "C comes back without entry 13 of term 1, which was durable",
+      message: "C came back without entry 13 of term 1, which was durable",
       records: [{ line: 10 }, { path: "C-storeC-000002.ndjson", line: 1 }],
     });
   });
@@ -118,7 +118,7 @@ describe("a restart", () => {
     const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toEqual(["committed-never-changes"]);
     expect(verdict.findings[0]?.message).toBe(
-      "A comes back without entry 13 of term 1, which it called committed",
+      "A came back without entry 13 of term 1, which it had reported as committed",
     );
   });
 

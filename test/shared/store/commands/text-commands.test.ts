@@ -169,7 +169,7 @@ describe("acceptCommand", () => {
     (input) => {
       const error = refusalOf(() => acceptCommand(input));
       expect(error).toMatchObject({ code: "bad-command", status: 400 });
-      expect(error.message).toContain("one line");
+      expect(error.message).toContain("a single line");
     },
   );
 

@@ -35,7 +35,9 @@ describe("a follower whose large RPCs fail", { tags: "long" }, () => {
       limitRpcs(world, [node], fate);
       await keepWriting(world, [node], 4.9, () => expect(isHealthy(node)).toBe(true));
       await keepWriting(world, [node], 1);
-      const reason = expect.stringContaining(`hears leader ${leader.id} but cannot forward writes to it`);
+      const reason = expect.stringContaining(
+        `receives heartbeats from leader ${leader.id} but cannot forward writes to it`,
+      );
       expect(node.node.health()).toEqual({ healthy: false, reason });
       await world.run(3000);
       for (let second = 0; second < 15; second++) {

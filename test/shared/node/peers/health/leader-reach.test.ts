@@ -22,7 +22,7 @@ test.each<[string, Fate]>([
   const [node, other] = world.followers as [Machine, Machine];
   block(world, node, fate);
   await world.until(() => !isHealthy(node), 4000);
-  const reason = `this node hears leader ${leader.id} but cannot call it: ${leader.address} ${problem}`;
+  const reason = `this node receives heartbeats from leader ${leader.id} but cannot reach it: ${leader.address} ${problem}`;
   expect(node.node.health()).toEqual({ healthy: false, reason });
   expect([leader, other].map(isHealthy)).toEqual([true, true]);
   await expect(world.answer(node.execute("SET x=1", { timeoutMs: 500 }))).rejects.toThrow(reason);
@@ -50,7 +50,7 @@ test("a follower that has never been able to reach its leader names the leader's
   block(world, node, { failure: "refused" });
   await node.start();
   await world.run(4000);
-  const reason = expect.stringContaining(`cannot call it: ${leader.address} refuses connections`);
+  const reason = expect.stringContaining(`cannot reach it: ${leader.address} refuses connections`);
   expect(node.node.health()).toEqual({ healthy: false, reason });
   world.heal();
   await world.until(() => isHealthy(node), 2500);
