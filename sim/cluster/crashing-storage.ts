@@ -221,7 +221,7 @@ function databaseOf(content: Uint8Array | null): DatabaseSync {
   if ((sqlite as unknown) === undefined) {
     throw new RaftLiteError(
       "sqlite-missing",
-      `this Node (${process.version}) has no SQLite: use 22.13 or newer, or start 22.12 with --experimental-sqlite`,
+      `SQLite is not available in Node ${process.version}: use 22.13 or newer, or run 22.12 with --experimental-sqlite`,
     );
   }
   const database = new sqlite.DatabaseSync(":memory:");

@@ -67,7 +67,7 @@ describe("exit code 2, the cause and a pointer to --help on stderr", () => {
     [["node", "--id", "../x"], '"../x"'],
     [["node", "--id", "A", "stray"], "stray"],
     [["node", "--id", "A", "--port", "70000"], '--port: "70000"'],
-    [["node", "--id", "A", "--peers", "h:1,", "h:x", "--port", "8000"], '"h:x" is not a peer'],
+    [["node", "--id", "A", "--peers", "h:1,", "h:x", "--port", "8000"], '"h:x" is not a valid peer'],
     [["node", "--id", "A", "--peers"], "argument missing"],
     [["node", "--id", "A", "--election-timeout", "9-1"], "--election-timeout"],
     [["start", "--nodes", "0"], "--nodes"],
@@ -75,9 +75,9 @@ describe("exit code 2, the cause and a pointer to --help on stderr", () => {
     [["status", "not-a-url"], '"not-a-url"'],
     [["command"], "missing required argument"],
     [["command", "GET x", "--url", "ftp://h"], "--url"],
-    [["kv", "put", "a", "-Verbose"], "write -- before"],
-    [["kv", "put", "a", "--version"], "write -- before"],
-    [["lock", "job", "df", "--version"], "write -- before"],
+    [["kv", "put", "a", "-Verbose"], "put -- before"],
+    [["kv", "put", "a", "--version"], "put -- before"],
+    [["lock", "job", "df", "--version"], "put -- before"],
     [["kv", "delete", "a", "--version=5"], "unknown option"],
     [["kv", "put", "a", "-h"], "nothing was done"],
     [["kv", "get", "-V"], "unknown option"],
@@ -91,9 +91,9 @@ describe("exit code 2, the cause and a pointer to --help on stderr", () => {
     [["snapshot", "restore", "file"], "restore FILE"],
     [["members", "add", "D"], "--join"],
     [["backup"], "missing required argument"],
-    [["backup", "file", "--url", "127.0.0.1:8000", "--data-dir", "x"], "give one of them"],
+    [["backup", "file", "--url", "127.0.0.1:8000", "--data-dir", "x"], "not both"],
     [["restore", "file", "--id", "A"], "--data-dir"],
-    [["restore", "file", "--data-dir", "x", "--id", "status"], '"status" is the name of a route'],
+    [["restore", "file", "--data-dir", "x", "--id", "status"], '"status" is reserved as a route name'],
     [["\u001b[31mfoo"], "unknown command '\\u001b[31mfoo'"],
   ])("the arguments %j give exit code 2 and their cause on stderr", async (args, message) => {
     const { code, stdout, stderr } = await run(...args);
@@ -119,7 +119,7 @@ describe("exit code 1, one line on stderr", () => {
     [["node", "--id", "A", "--secret-file", "/nowhere/secret"], "/nowhere/secret"],
     [["start", "--port", "1", "--nodes", "1", "--data-dir", "/dev/null/x"], "/dev/null/x"],
     [["restore", "/nowhere/file", "--data-dir", "/nowhere/data", "--id", "A"], "cannot read /nowhere/file"],
-    [["backup", "/nowhere/file", "--data-dir", "/nowhere/data"], "/nowhere/data holds no node's data"],
+    [["backup", "/nowhere/file", "--data-dir", "/nowhere/data"], "/nowhere/data contains no node data"],
   ])("the arguments %j give exit code 1 and one line on stderr", async (args, message) => {
     const { code, stderr } = await run(...args);
     expect(code).toBe(1);
@@ -132,15 +132,15 @@ describe("exit code 1, one line on stderr", () => {
     const { code, stderr } = await run("command", "SET x=5", "--url", host);
     expect(code).toBe(1);
     expect(stderr).toMatch(/^raft-lite: [^\n]*\n$/);
-    expect(stderr).toContain(`cannot reach ${host}: nobody listens there`);
+    expect(stderr).toContain(`cannot reach ${host}: connection refused`);
   });
 
   test("`status` without a quorum prints its table and exits with 1", async () => {
     const [first, second] = reserved.ports.map((port) => `127.0.0.1:${port}`) as [string, string];
     const { code, stdout, stderr } = await run("status", first, `http://${second}/`);
     expect({ code, stderr }).toEqual({ code: 1, stderr: "" });
-    expect(stdout).toContain(`http://${first}  (nobody listens there)`);
-    expect(stdout).toContain(`http://${second}  (nobody listens there)`);
+    expect(stdout).toContain(`http://${first}  (connection refused)`);
+    expect(stdout).toContain(`http://${second}  (connection refused)`);
     const json = await run("status", "--json", first);
     expect(JSON.parse(json.stdout)).toMatchObject({ quorum: false, leader: null });
   });

@@ -61,7 +61,7 @@ function said(node: string, said: Said = {}): NodeReport {
 }
 
 function away(node: string): NodeReport {
-  return { url: addresses[node] ?? "", status: null, reason: "nobody listens there" };
+  return { url: addresses[node] ?? "", status: null, reason: "connection refused" };
 }
 
 const leaderA = () => said("A", { state: "Leader", lags: { B: 0, C: 12 } });
@@ -78,7 +78,7 @@ describe("the table of a cluster", () => {
 
   test("the status table shows an unreachable node with the lag that the leader reports", () => {
     expect(clusterTable([leaderA(), said("B"), away("C")]).at(-1)).toBe(
-      "C     -         -     -       -    -       12   http://127.0.0.1:8002  (nobody listens there)",
+      "C     -         -     -       -    -       12   http://127.0.0.1:8002  (connection refused)",
     );
   });
 
@@ -121,7 +121,7 @@ describe("a quorum", () => {
     ];
     expect(assessCluster(reports)).toMatchObject({
       quorum: false,
-      summary: "the nodes are of different clusters: A, B of one; C of two",
+      summary: "the nodes belong to different clusters: A, B in one; C in two",
     });
   });
 
@@ -134,7 +134,7 @@ describe("a quorum", () => {
     expect(assessCluster([leaderA(), said("B", behind), said("C")]).quorum).toBe(true);
     expect(assessCluster([leaderA(), said("B", behind), said("C", behind)])).toMatchObject({
       quorum: false,
-      summary: "writes cannot commit: no majority takes the entries of leader A: B, C must catch up first",
+      summary: "writes cannot commit: leader A cannot replicate to a majority; B, C must catch up first",
     });
   });
 
@@ -157,7 +157,7 @@ describe("a quorum", () => {
     expect(assessCluster([asleep("A"), asleep("B"), away("C")])).toEqual({
       leader: null,
       quorum: true,
-      summary: "2 of 3 nodes are quiet until they are needed",
+      summary: "2 of 3 nodes are quiesced until needed",
     });
     expect(assessCluster([asleep("A"), away("B"), away("C")]).quorum).toBe(false);
     expect(assessCluster([asleep("A"), said("B", { leader: null, term: 4 }), away("C")]).quorum).toBe(false);
@@ -203,17 +203,18 @@ describe("printing a command's result", () => {
   });
 
   test("an error message mentions an unknown outcome only once", () => {
-    const detail = "no majority confirmed the command in time; it may have been carried out, or may yet be";
+    const detail =
+      "timed out waiting for a majority to confirm the command; it may have been carried out, or may be later";
     expect(failure("http://h:1", { status: 503, body: { detail, outcome: "unknown" } }).message).toBe(detail);
   });
 
   test("a failed command's message has the node's error and whether the command was executed", () => {
     const body = { code: "no-leader", detail: "there is no leader", outcome: "none" };
     expect(failure("http://h:1", { status: 503, body }).message).toBe(
-      "there is no leader (it was not carried out)",
+      "there is no leader (it was not applied)",
     );
     expect(failure("http://h:1", { status: 503, body: { ...body, outcome: "unknown" } }).message).toBe(
-      "there is no leader (it may have been carried out, or still be)",
+      "there is no leader (outcome unknown: it may have been applied)",
     );
     expect(failure("http://h:1", { status: 404, body: undefined }).message).toContain("HTTP 404");
   });

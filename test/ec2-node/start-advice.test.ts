@@ -7,10 +7,10 @@ test("startNode's errors name its options, not command-line flags", { tags: "lon
   const dataDir = join(sandbox.directory, "A");
   await using node = await startNode({ id: "A", port: 0, dataDir });
   await expect(startNode({ id: "A", port: 0, dataDir })).rejects.toThrow(
-    /its own with the option dataDir\.$/,
+    /another directory with the dataDir option\.$/,
   );
   const atSamePort = startNode({ id: "B", port: node.port, dataDir: join(sandbox.directory, "B") });
-  await expect(atSamePort).rejects.toThrow(/choose another with the option port$/);
+  await expect(atSamePort).rejects.toThrow(/choose another port with the port option$/);
 });
 
 test("`startNode` with peers warns, naming the data directory, if that directory was first started without peers", {

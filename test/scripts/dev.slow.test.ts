@@ -44,7 +44,7 @@ test.each(["--port N", "--port=N"])("`npm run dev` reports a port in use in one 
   expect(said).toEqual({
     ...{ code: 1, signal: null, stdout: "" },
     stderr: expect.stringMatching(
-      `^port ${port} is in use: .* with: npm run dev -- --persist-to '${directory}' --port \\d+\n$`,
+      `^port ${port} is in use; .* with: npm run dev -- --persist-to '${directory}' --port \\d+\n$`,
     ),
   });
 });
@@ -72,7 +72,7 @@ test("wrangler's errors are shown, but not the trace that esbuild may print duri
   vi.stubEnv("NODE_OPTIONS", `--import=data:text/javascript,${encodeURIComponent(trace)}`);
   const { stderr } = await run(
     ["--port", "0"],
-    (text, running) => /Afresh/.test(text) && running.kill("SIGINT"),
+    (text, running) => /Reset:/.test(text) && running.kill("SIGINT"),
   );
   expect(stderr).not.toContain("goroutine");
 });
@@ -80,7 +80,7 @@ test("wrangler's errors are shown, but not the trace that esbuild may print duri
 test("the suggested command to delete the dev data quotes the path", async () => {
   const { stdout } = await run(
     ["--port", "0"],
-    (text, running) => /Afresh: .*\n/.test(text) && running.kill(),
+    (text, running) => /Reset: .*\n/.test(text) && running.kill(),
   );
-  expect(stdout).toContain(`then rm -r '${directory}'\n`);
+  expect(stdout).toContain(`then run rm -r '${directory}'\n`);
 });

@@ -43,19 +43,15 @@ test("a gzipped backup is restored from a pipe that delivers one byte at a time"
 });
 
 test.each<[string, () => Uint8Array | string, RegExp]>([
-  [
-    "a truncated gzip file",
-    () => gzipSync(backup).subarray(0, -4),
-    /damaged: the end of its gzip data is missing/,
-  ],
+  ["a truncated gzip file", () => gzipSync(backup).subarray(0, -4), /corrupt: the gzip data is truncated/],
   [
     "gzip with a wrong checksum",
     () => gzipSync(backup).fill(0, gzipSync(backup).length - 8),
-    /gzip cannot unpack it/,
+    /gzip decompression failed/,
   ],
-  ["a gzipped truncated backup", () => gzipSync(backup.subarray(0, -4)), /damaged: its end is missing/],
-  ["a gzipped empty file", () => gzipSync(""), /no backup of Raft Lite: it is empty/],
-  ["a backup that was gzipped twice", () => gzipSync(gzipSync(backup)), /gzip twice/],
+  ["a gzipped truncated backup", () => gzipSync(backup.subarray(0, -4)), /corrupt: it is truncated/],
+  ["a gzipped empty file", () => gzipSync(""), /not a Raft Lite backup: it is empty/],
+  ["a backup that was gzipped twice", () => gzipSync(gzipSync(backup)), /gzipped twice/],
   ["zstd", () => zstdCompressSync(backup), /compressed with zstd/],
   ["a gzipped tar archive", () => gzipSync(`${"monday".padEnd(257, "\0")}ustar`), /a tar archive/],
   [
@@ -63,7 +59,7 @@ test.each<[string, () => Uint8Array | string, RegExp]>([
     () => Buffer.from(`\ufeff${backup.toString("latin1")}`, "utf16le"),
     /UTF-16/,
   ],
-  ["an error that curl has saved", () => '{"code":"unauthorized"}', /curl saves without -f/],
+  ["an error that curl has saved", () => '{"code":"unauthorized"}', /saved by curl without -f/],
   ["an export of keys", () => '[\n\t{"key":"x"}]', /kv import/],
   ["a node's database", () => "SQLite format 3\0", /backup --data-dir/],
 ])("restoring %s fails with an error that names the cause", async (_, bytes, cause) => {

@@ -98,7 +98,7 @@ test("a node restarts after an offline backup, and an offline backup of a runnin
   await expect(backUpDirectory(file, join(root, "nowhere"), keep)).rejects.toMatchObject({ code: "no-data" });
   expect(existsSync(join(root, "nowhere"))).toBe(false);
   await expect(backUpDirectory(file, root, keep)).rejects.toMatchObject({
-    message: expect.stringContaining(`name one of ${data}`),
+    message: expect.stringContaining(`specify one of ${data}`),
   });
 });
 

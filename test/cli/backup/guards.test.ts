@@ -60,7 +60,7 @@ describe.each([
 
   test("it overwrites a file only with --force", async () => {
     writeFileSync(file, "earlier");
-    expect(await backup(file, ...source)).toEqual(said(1, "exists already"));
+    expect(await backup(file, ...source)).toEqual(said(1, "already exists"));
     expect(filesIn(folder)).toEqual({ file: "earlier" });
     expect(await backup(file, ...source, "--force")).toEqual(written);
     expect(readdirSync(folder)).toEqual(["file"]);
@@ -75,7 +75,7 @@ describe.each([
 
   test("--force never replaces a directory", async () => {
     writeFileSync(file, "mine");
-    expect(await backup(folder, ...source, "--force")).toEqual(said(1, "is no ordinary file"));
+    expect(await backup(folder, ...source, "--force")).toEqual(said(1, "is not a regular file"));
     expect(filesIn(folder)).toEqual({ file: "mine" });
   });
 
@@ -93,7 +93,7 @@ describe.each([
     const link = join(folder, "link");
     writeFileSync(file, "mine");
     symlinkSync(file, link);
-    expect(await backup(link, ...source, "--force")).toEqual(said(1, "is no ordinary file"));
+    expect(await backup(link, ...source, "--force")).toEqual(said(1, "is not a regular file"));
     expect(lstatSync(link).isSymbolicLink()).toBe(true);
     expect(filesIn(folder)).toEqual({ file: "mine" });
   });
@@ -124,7 +124,7 @@ describe("`backup`", () => {
       writeFileSync(file, "meanwhile");
       return bytes;
     });
-    expect(await backup(file, "--url", racing)).toEqual(said(1, "exists already"));
+    expect(await backup(file, "--url", racing)).toEqual(said(1, "already exists"));
     expect(filesIn(folder)).toEqual({ file: "meanwhile" });
   });
 
@@ -132,10 +132,12 @@ describe("`backup`", () => {
     writeFileSync(file, "earlier");
     const from = (directory: string, ...words: string[]) =>
       backup(file, "--force", "--data-dir", directory, ...words);
-    expect(await from(stopped, "--url", url)).toEqual(said(2, "give one of them"));
+    expect(await from(stopped, "--url", url)).toEqual(
+      said(2, "pass either --url (for a running node) or --data-dir (for a stopped node), not both"),
+    );
     expect(await from(join(sandbox.directory, "running"))).toEqual(said(1, "stop it first"));
-    expect(await from(join(folder, "missing"))).toEqual(said(1, "holds no node's data"));
-    expect(await from("")).toEqual(said(1, "holds no node's data"));
+    expect(await from(join(folder, "missing"))).toEqual(said(1, "contains no node data"));
+    expect(await from("")).toEqual(said(1, "contains no node data"));
     expect(readdirSync(folder)).toEqual(["file"]);
     expect(filesIn(folder)).toEqual({ file: "earlier" });
   });

@@ -28,7 +28,9 @@ test.each([
 ])("a renewal with %j replaces only the node's files, and certifies %s", async (words, hosts) => {
   writeFileSync(join(folder, "mine.pem"), "mine");
   const before = filesIn(folder);
-  expect((await certs(folder, ...words)).stdout).toContain("valid for 730 days, under the same CA");
+  expect((await certs(folder, ...words)).stdout).toContain(
+    "valid for 730 days and signed by the existing CA",
+  );
   const after = filesIn(folder);
   const changed = Object.keys({ ...before, ...after }).filter((name) => after[name] !== before[name]);
   expect(changed.sort()).toEqual(["node-key.pem", "node.pem"]);
@@ -53,7 +55,7 @@ test("nothing is replaced if the CA's key belongs to another certificate", async
 
 test.each([
   [["--days", "0"], "--days"],
-  [["--hosts", "https://a.example"], "is not a name or an IP address"],
+  [["--hosts", "https://a.example"], "is not a host name or IP address"],
   [["--force"], "unknown option"],
 ])("%j is wrong usage, and replaces nothing", async (words, text) => {
   expect(await certs(folder, ...words)).toEqual(said(2, text));
@@ -61,5 +63,5 @@ test.each([
 });
 
 test("an empty name does not mean the current directory", async () => {
-  expect(await certs("")).toEqual(said(2, "the name of the directory is empty"));
+  expect(await certs("")).toEqual(said(2, "the directory name is empty"));
 });

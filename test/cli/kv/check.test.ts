@@ -105,9 +105,12 @@ test("the URLs must lead to all members of one cluster, each to its own", async 
   let turn = 0;
   const refuses = (members: Record<string, FakeMember>, cause: string) =>
     expect(differences(members)).rejects.toThrow(cause);
-  await refuses({ A: {} }, "there is no URL for B");
-  await refuses({ A: {}, B: {}, alias: { id: () => "A" } }, "both lead to member A");
+  await refuses({ A: {} }, "no URL for B");
+  await refuses({ A: {}, B: {}, alias: { id: () => "A" } }, "both point to member A");
   await refuses({ A: {}, B: { clusterId: "two" } }, "belong to different clusters");
-  await refuses({ A: {}, balancer: { id: () => "BA"[turn++ % 2]! } }, "led to B and then to A");
-  await refuses({ A: {}, moved: { id: (reads) => (reads === 0 ? "B" : "A") } }, "led to B and then to A");
+  await refuses({ A: {}, balancer: { id: () => "BA"[turn++ % 2]! } }, "responded as B and then as A");
+  await refuses(
+    { A: {}, moved: { id: (reads) => (reads === 0 ? "B" : "A") } },
+    "responded as B and then as A",
+  );
 });

@@ -17,11 +17,11 @@ test.each([
 
 test.each([
   ["300", "has no unit"],
-  ["", "is not a duration"],
-  ["-5m", "is not a duration"],
-  ["5 minutes", "is not a duration"],
-  ["1w", "is not a duration"],
-  ["1d12", "is not a duration"],
+  ["", "is not a valid duration"],
+  ["-5m", "is not a valid duration"],
+  ["5 minutes", "is not a valid duration"],
+  ["1w", "is not a valid duration"],
+  ["1d12", "is not a valid duration"],
   ["3651d", "longer than 10 years"],
   ["0s", "shorter than 1s"],
   ["999ms", "shorter than 1s"],
@@ -44,10 +44,10 @@ test.each([
           : Response.json({ code, detail: "refused", outcome: "none" }, { status }),
     });
     const put = { key: "a", value: new Uint8Array(), flags: 0n };
-    const advice = /need release 0\.6 .*upgrade or start them/;
+    const advice = /require release 0\.6 .*upgrade or start them/;
     await expect(putKey(caller, put, 5000)).rejects.toThrow(advice);
     const imported = importKeys(caller, [{ ...put, expiresAt: Date.now() + 3_600_000 }], () => undefined);
-    await expect(imported).rejects.toThrow(new RegExp(`^0 of 1 keys are imported.*${advice.source}`));
+    await expect(imported).rejects.toThrow(new RegExp(`^0 of 1 keys were imported.*${advice.source}`));
     await expect(putKey(caller, put, undefined)).rejects.not.toThrow(advice);
   },
 );

@@ -48,7 +48,7 @@ describe("`kv delete`", () => {
   );
 
   test.each(["app/", "ap", "app*", "*"])("the key %s is not taken for a prefix or a pattern", async (key) => {
-    expect(await kv("delete", key)).toEqual(said(3, "there is no key"));
+    expect(await kv("delete", key)).toEqual(said(3, `key "${key}" not found`));
     expect(await stored()).toEqual(STORED);
   });
 
@@ -92,7 +92,7 @@ describe("`kv delete`", () => {
   test("--dry-run has the exit code that the delete would have", async () => {
     const index = await indexOf("app");
     const preview = (cas: number) => kv("delete", "--dry-run", "app", "--cas", `${cas}`);
-    expect(await kv("delete", "ap", "--dry-run")).toEqual(said(3, "there is no key"));
+    expect(await kv("delete", "ap", "--dry-run")).toEqual(said(3, 'key "ap" not found'));
     for (const cas of [0, index + 1]) expect(await preview(cas)).toEqual(said(3, "0 keys would be deleted"));
     expect(await preview(index)).toMatchObject({ code: 0, stdout: "app\n" });
     expect(await stored()).toEqual(STORED);
@@ -110,8 +110,8 @@ describe("`kv delete`", () => {
   });
 
   test.each([
-    [[], "give a key, --prefix or --all"],
-    [["--dry-run"], "give a key, --prefix or --all"],
+    [[], "pass a key, --prefix or --all"],
+    [["--dry-run"], "pass a key, --prefix or --all"],
     [[""], "key"],
     [["--prefix", ""], "--prefix is empty"],
     [["--prefix="], "--prefix is empty"],
@@ -124,14 +124,14 @@ describe("`kv delete`", () => {
     [["app", "--prefix", ""], "only one"],
     [["--prefix", "app/", "--all"], "only one"],
     [["--prefix", "", "--all"], "only one"],
-    [["--prefix", "app/", "--cas", "1"], "--cas guards one key"],
-    [["--prefix", "app/", "--cas", "0"], "--cas guards one key"],
-    [["--all", "--cas", "1"], "--cas guards one key"],
-    [["--all", "--cas", ""], "--cas guards one key"],
-    [["app", "--cas", ""], "is no index"],
-    [["app", "--cas", "null"], "is no index"],
-    [["app", "--cas", "-1"], "is no index"],
-    [["app", "--cas", "--dry-run"], "is no index"],
+    [["--prefix", "app/", "--cas", "1"], "--cas applies to a single key"],
+    [["--prefix", "app/", "--cas", "0"], "--cas applies to a single key"],
+    [["--all", "--cas", "1"], "--cas applies to a single key"],
+    [["--all", "--cas", ""], "--cas applies to a single key"],
+    [["app", "--cas", ""], "is not a valid index"],
+    [["app", "--cas", "null"], "is not a valid index"],
+    [["app", "--cas", "-1"], "is not a valid index"],
+    [["app", "--cas", "--dry-run"], "is not a valid index"],
     [["--all", "--dryrun"], "unknown option"],
     [["--all=false"], "unknown option"],
     [["--all", "--url", ""], "--url is empty"],
@@ -184,9 +184,9 @@ describe("`kv put`", () => {
 
     test("--cas overwrites a key only at its current index", async () => {
       const index = await indexOf("app");
-      expect(await put("app", index - 1)).toEqual(said(3, "nothing was put"));
-      expect(await put("app", index + 1)).toEqual(said(3, "nothing was put"));
-      expect(await put("absent", index)).toEqual(said(3, "nothing was put"));
+      expect(await put("app", index - 1)).toEqual(said(3, "nothing was written"));
+      expect(await put("app", index + 1)).toEqual(said(3, "nothing was written"));
+      expect(await put("absent", index)).toEqual(said(3, "nothing was written"));
       expect(await stored()).toEqual(STORED);
       expect(await put("app", index)).toEqual(SILENT);
       expect(await stored()).toEqual({ ...STORED, app: "new" });
@@ -201,14 +201,14 @@ describe("`kv put`", () => {
   });
 
   test.each([
-    [[], "give a value or --file"],
+    [[], "pass a value or --file"],
     [["new", "--file", "input"], "only one"],
-    [["--file", ""], "the name of the file is empty"],
+    [["--file", ""], "the file name is empty"],
     [["two", "words"], "too many arguments"],
     [["-h"], "nothing was done"],
-    [["\ufffd"], "not UTF-8"],
-    [["new", "--cas", ""], "is no index"],
-    [["new", "--cas", "1.5"], "is no index"],
+    [["\ufffd"], "not valid UTF-8"],
+    [["new", "--cas", ""], "is not a valid index"],
+    [["new", "--cas", "1.5"], "is not a valid index"],
     [["new", "--flags", ""], "--flags"],
     [["new", "--expire-in", "5"], "--expire-in"],
     [["new", "--expire-in", ""], "--expire-in"],
@@ -223,7 +223,7 @@ describe("`kv put`", () => {
     const put = (file: string) => kv("put", "app", "--file", file);
     expect(await put(join(sandbox.directory, "missing"))).toEqual(said(1, "cannot read"));
     expect(await put(sandbox.directory)).toEqual(said(1, "cannot read"));
-    expect(await put(saved(new Uint8Array(MAX_VALUE_BYTES + 1)))).toEqual(said(1, "nothing was put"));
+    expect(await put(saved(new Uint8Array(MAX_VALUE_BYTES + 1)))).toEqual(said(1, "nothing was written"));
     expect(await stored()).toEqual(STORED);
   });
 });
@@ -247,13 +247,13 @@ describe("`kv import`", () => {
 
   test("an expired entry neither overwrites nor deletes its key, even if an earlier entry has that key", async () => {
     const rows = [row("app"), { ...row("app"), expiresAt: Date.now() - 60_000 }];
-    expect(await importRows(rows)).toEqual(said(0, "skipped as expired"));
+    expect(await importRows(rows)).toEqual(said(0, "skipped (expired)"));
     expect(await stored()).toEqual(STORED);
   });
 
   test("--only-missing keeps the keys that exist, and counts a repeated key once", async () => {
     const rows = [row("app"), row("fresh", "first"), row("app"), row("fresh", "last")];
-    const stderr = "1 key imported; 1 key skipped as existing\n";
+    const stderr = "1 key imported; 1 key skipped (already present)\n";
     expect(await importRows(rows, "--only-missing")).toEqual({ code: 0, stdout: "", stderr });
     expect(await stored()).toEqual({ ...STORED, fresh: "last" });
   });

@@ -38,14 +38,16 @@ test("`locks release` ends a client's session without --force", async () => {
 test("`locks release` exits with 3 if the lock is not held, and leaves a plain key", async () => {
   await client.put("plain", "v");
   for (const name of ["plain", "absent"])
-    expect(await release(name, "--force")).toMatchObject(said(3, `the lock "${name}" is not held\n`));
+    expect(await release(name, "--force")).toMatchObject(said(3, `lock "${name}" is not held\n`));
   expect((await client.get("plain"))?.text()).toBe("v");
   expect(await release("")).toMatchObject(said(2, "name is empty"));
 });
 
 test("`locks release` needs --force if the session holds other keys", async () => {
   const session = await hold({ TTL: "60s", LockDelay: "60s" }, "many/a", "many/b");
-  expect(await release("many/a")).toMatchObject(said(1, 'other keys, which it would lose too: "many/b".'));
+  expect(await release("many/a")).toMatchObject(
+    said(1, 'other keys, which would also be released: "many/b".'),
+  );
   expect((await client.get("many/a"))?.session).toBe(session);
   const { code, stdout } = await release("many/a", "--force", "--json");
   expect([code, JSON.parse(stdout)]).toEqual([
@@ -57,12 +59,12 @@ test("`locks release` needs --force if the session holds other keys", async () =
 
 test("`locks release --session` ends that holder, and never its successor", async () => {
   const first = await hold({ LockDelay: "0s" }, "turns");
-  expect(await release("turns", "--session", first)).toMatchObject(said(0, `ended the session ${first}`));
+  expect(await release("turns", "--session", first)).toMatchObject(said(0, `ended session ${first}`));
   expect(await release("turns", "--session", first)).toMatchObject(said(3, "is not held"));
   const second = await hold({ LockDelay: "0s" }, "turns");
   await hold({ LockDelay: "0s" }, "elsewhere");
   expect(await release("turns", "--session", first, "--force")).toMatchObject(
-    said(1, `the session ${second} holds "turns" now`),
+    said(1, `"turns" is now held by session ${second}`),
   );
   expect((await release("elsewhere", "--session", second, "--force")).code).toBe(1);
   expect(await release("turns", "--session", "")).toMatchObject(said(2, "--session is empty"));
@@ -82,7 +84,7 @@ test("`locks release --session` spares a successor that takes the lock while the
       return fetch(request);
     },
   });
-  await expect(releaseLock(caller, "race", { session: first })).rejects.toThrow('holds "race" now');
+  await expect(releaseLock(caller, "race", { session: first })).rejects.toThrow('"race" is now held by');
   expect((await client.get("race"))?.session).toBe(second);
 });
 
@@ -95,7 +97,7 @@ test.each(["0s", "59s"])(
       expect(await release(name, ...flags)).toEqual(said(1, "is shorter than its TTL of 60 s"));
       expect(await holderOf(name)).toBe(session);
     }
-    expect(await release(name, "--force")).toEqual(said(0, `ended the session ${session}`));
+    expect(await release(name, "--force")).toEqual(said(0, `ended session ${session}`));
     expect(await holderOf(name)).toBeNull();
   },
 );
@@ -104,7 +106,7 @@ test("`locks release` needs no --force for a lock-delay as long as the TTL, and 
   await hold({ TTL: "60s", LockDelay: "60s" }, "equal");
   expect(await release("equal")).toEqual(said(0, "after its lock-delay of 60 s"));
   expect(await holderOf("equal")).toBeNull();
-  expect(await release("equal", "--force")).toEqual(said(3, "its lock-delay is running"));
+  expect(await release("equal", "--force")).toEqual(said(3, "its lock-delay is still in effect"));
   expect(await client.tryLock("equal")).toBeNull();
 });
 

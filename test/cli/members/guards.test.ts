@@ -45,12 +45,12 @@ describe("`members remove`", () => {
   test("it removes only the member with exactly that id", LONG, async ({ sandbox }) => {
     const { url } = await startCluster(sandbox, "B", "B2");
     for (const id of ["b", "C", "B?", "B#2", "B/", "%42", "B,B2"])
-      expect(await members(url, "remove", id), id).toEqual(said(1, "there is no member of that name"));
+      expect(await members(url, "remove", id), id).toEqual(said(1, "there is no member with that id"));
     for (const words of [[], ["B", "B2"], ["B", "--dry-run"], ["B", "--url", ""]])
       expect((await members(url, "remove", ...words)).code, String(words)).toBe(2);
     expect((await members(url, "remove", "")).code).toBe(1);
     expect(await votersAt(url)).toBe("A B B2");
-    expect((await members(url, "remove", "B")).stdout).toContain("B is removed");
+    expect((await members(url, "remove", "B")).stdout).toContain("Removed member B");
     expect(await votersAt(url)).toBe("A B2");
     expect(existsSync(join(sandbox.directory, "B", "raft.sqlite"))).toBe(true);
   });
@@ -61,7 +61,9 @@ describe("`members remove`", () => {
     async ({ sandbox }) => {
       const { url, others } = await startCluster(sandbox, "B", "C");
       await others[1]!.stop();
-      expect(await members(url, "remove", "B")).toEqual(said(1, "are no majority"));
+      expect(await members(url, "remove", "B")).toEqual(
+        said(1, "a majority of the remaining voters must be reachable"),
+      );
       expect(await votersAt(url)).toBe("A B C");
       expect((await members(url, "remove", "C")).code).toBe(0);
       expect(await votersAt(url)).toBe("A B");
@@ -75,7 +77,7 @@ describe("`members remove`", () => {
       ["--url", named.url, "remove", "B"],
       ["remove", "B", "--url", named.url],
     ])
-      expect(await members(url, ...words)).toEqual(said(1, "there is no member of that name"));
+      expect(await members(url, ...words)).toEqual(said(1, "there is no member with that id"));
     expect(await votersAt(url)).toBe("A B");
   });
 });
@@ -152,7 +154,7 @@ describe("`node`", () => {
       const { url } = await startCluster(sandbox);
       for (const [words, text] of [
         [["--replace", "A"], "--replace needs --join"],
-        [["--replace", "A", "--join", url, "--learner"], "a learner replaces no voter"],
+        [["--replace", "A", "--join", url, "--learner"], "a learner cannot replace a voter"],
         [["--replace", "A", "--join", url, "--peers", url], "--join and --peers"],
         [["--replace", "", "--join", url], "--replace"],
       ] as const)

@@ -30,5 +30,5 @@ test("a command that cannot be decoded counts as a dropped line", async () => {
   log.record(REQUEST, command("swordfish"), Promise.resolve({ index: 8, term: 2, result: null }));
   await expect
     .poll(() => warnings.mock.calls.join(), POLLING)
-    .toMatch(/being dropped: a command cannot be decoded/);
+    .toMatch(/dropping audit log lines: a command cannot be decoded/);
 });

@@ -62,8 +62,10 @@ test.each<[Partial<NodeFlags>, string | null]>([
 
 test("--quota takes a size", () => {
   expect(read({ quota: "10GB" }).quota).toBe(10e9);
-  expect(() => read({ quota: "ten" })).toThrow(/^--quota: "ten" is no size: write e\.g\. 10GB/);
-  expect(() => read({ quota: "10kB" })).toThrow(/^--quota: "10kB" is out of range: it is at least 1 MB/);
+  expect(() => read({ quota: "ten" })).toThrow(
+    /^--quota: "ten" is not a valid size; use a value such as 10GB/,
+  );
+  expect(() => read({ quota: "10kB" })).toThrow(/^--quota: "10kB" is out of range; it must be between 1 MB/);
 });
 
 test("without --peers a node has no peers", () => {
@@ -76,8 +78,12 @@ test("--allow-origin and --host-name can be repeated and accept comma-separated 
     allowOrigins: ["https://a.example", "http://localhost:3000", "https://b.example"],
     hostNames: ["raft.example", "raft.lan"],
   });
-  expect(() => read({ allowOrigin: ["*"] })).toThrow(/^--allow-origin: "\*" would allow pages of every site/);
-  expect(() => read({ hostName: ["http://raft.example"] })).toThrow(/^--host-name: .* is not a host name/);
+  expect(() => read({ allowOrigin: ["*"] })).toThrow(
+    /^--allow-origin: "\*" would allow requests from any site/,
+  );
+  expect(() => read({ hostName: ["http://raft.example"] })).toThrow(
+    /^--host-name: .* is not a valid host name/,
+  );
 });
 
 describe("timings", () => {
@@ -201,12 +207,12 @@ test("--join accepts several addresses, and combines with --replace and --learne
   const own = read({ join: ["127.0.0.1:8000"], replace: "D", learner: true });
   expect(own.joins).toEqual({ replaces: "D", stays: true });
   for (const [flags, message] of [
-    [{ join: ["127.0.0.1:8000"], peers: ["127.0.0.1:8001"] }, /--join and --peers: /],
+    [{ join: ["127.0.0.1:8000"], peers: ["127.0.0.1:8001"] }, /--join and --peers cannot be combined: /],
     [{ replace: "B" }, /--replace needs --join/],
     [{ learner: true }, /--learner needs --join/],
-    [{ join: ["127.0.0.1:8000"], replace: "B", learner: true }, /a learner replaces no voter/],
+    [{ join: ["127.0.0.1:8000"], replace: "B", learner: true }, /a learner cannot replace a voter/],
     [{ join: ["nowhere"] }, /--join: /],
-    [{ join: ["127.0.0.1:8003"] }, /--join names no other node/],
+    [{ join: ["127.0.0.1:8003"] }, /--join does not list any other node/],
   ] as const)
     expect(() => read(flags)).toThrow(message);
 });
@@ -214,7 +220,7 @@ test("--join accepts several addresses, and combines with --replace and --learne
 test.each(["raft_secret", "RAFT_SECRET_FILE", "RAFT_TOKEN", "raft_token", "RAFT_TLS_CERT", "RAFT_TLS_CA"])(
   "the variable %s, which looks like a security setting but is never read, is rejected",
   (name) => {
-    expect(() => read({}, { [name]: "swordfish" })).toThrow(`the variable ${name} is not read`);
+    expect(() => read({}, { [name]: "swordfish" })).toThrow(`environment variable ${name} is not recognized`);
   },
 );
 

@@ -55,8 +55,8 @@ test("`service` warns of paths that the unit's user cannot access, follows symli
   symlinkSync(join(archive, "secret"), join(live, "secret"));
   chmodSync(archive, 0o700);
   const { unit, said } = service("--secret-file", join(live, "secret"), "--data-dir", data);
-  expect(said).toContain(`may not enter ${realpathSync(archive)}:`);
-  expect(said).toContain(`may not write to ${data}:`);
+  expect(said).toContain(`cannot access ${realpathSync(archive)};`);
+  expect(said).toContain(`cannot write to ${data};`);
   expect(said).toContain(`chmod g+r ${live}/secret`);
   expect(unit + said).not.toContain("swordfish");
 });
@@ -68,10 +68,10 @@ test("`service` warns if the data is in a temporary directory", () => {
 });
 
 test.for([
-  ["--client-port", "443", "no privileges"],
-  ["--data-dir", "/dev/shm/a", "on a disk"],
+  ["--client-port", "443", "runs unprivileged"],
+  ["--data-dir", "/dev/shm/a", "on a regular file system"],
   ["--data-dir", "a\nb", "control characters"],
-  ["--user", "a b", "not the name of a user"],
+  ["--user", "a b", "not a valid user name"],
   ["--replace", "B", "needs --join"],
 ] as const)("`service` rejects %s %j", ([flag, value, reason]) => {
   expect(() => service(flag, value)).toThrow(reason);
@@ -79,9 +79,9 @@ test.for([
 
 test("`service` rejects RAFT_SECRET, because the node in the systemd unit would run without that secret", () => {
   vi.stubEnv("RAFT_SECRET", "swordfish");
-  expect(() => service()).toThrow("give --secret-file");
+  expect(() => service()).toThrow("pass --secret-file");
 });
 
 test("`service` rejects `--replace` with the node's own id, because systemd would pass the flag at every restart", () => {
-  expect(() => service("--join", "10.0.0.2:8000", "--replace", "A")).toThrow("run that line once");
+  expect(() => service("--join", "10.0.0.2:8000", "--replace", "A")).toThrow("run the node command once");
 });

@@ -6,9 +6,9 @@ import { test } from "../../support/process/sandbox-test.ts";
 import { filesIn, said, startInProcess } from "../in-process.ts";
 
 test.for([
-  ['{"nodes":5}', [], "holds a cluster of 5, not 3"],
-  ['{"nodes":3}', ["--nodes", "1"], "holds a cluster of 3, not 1"],
-  ["damaged", [], "does not say how many nodes"],
+  ['{"nodes":5}', [], "contains a 5-node cluster, not a 3-node cluster"],
+  ['{"nodes":3}', ["--nodes", "1"], "contains a 3-node cluster, not a 1-node cluster"],
+  ["damaged", [], "does not contain a valid node count"],
 ] as const)(
   "if cluster.json is %s, `start` with %j refuses the directory instead of starting afresh",
   { timeout: 30_000 },

@@ -94,7 +94,7 @@ describe("the directory of a local cluster", () => {
     claimClusterDirectory(directory, 3, line);
     claimClusterDirectory(directory, 3, line);
     expect(() => claimClusterDirectory(directory, 5, line)).toThrow(
-      /holds a cluster of 3, not 5: start it with `start --nodes 3`, .*(rm -r|rmdir)/,
+      /contains a 3-node cluster, not a 5-node cluster; start it with `start --nodes 3`, .*(rm -r|rmdir)/,
     );
     expect(JSON.parse(readFileSync(join(directory, "cluster.json"), "utf8"))).toEqual({ nodes: 3 });
   });
@@ -104,7 +104,9 @@ describe("the directory of a local cluster", () => {
     claimClusterDirectory(directory, 3, line);
     for (const text of ["", "{", "{}", "null", '{"nodes":"3"}']) {
       writeFileSync(join(directory, "cluster.json"), text);
-      expect(() => claimClusterDirectory(directory, 3, line), text).toThrow(/does not say how many nodes/);
+      expect(() => claimClusterDirectory(directory, 3, line), text).toThrow(
+        /does not contain a valid node count/,
+      );
     }
   });
 

@@ -129,7 +129,7 @@ test("while the terminal is paused, log lines are queued in order, and lines bey
     "first",
     "a note",
     ...numbered(16, "x"),
-    "2 lines dropped: they are not read fast enough",
+    "2 lines dropped: the output is not being read fast enough",
     ...table,
   ]);
 });

@@ -53,11 +53,11 @@ test("`verify` exits with 0 for flight recordings without a violation, and lists
       "Cluster cluster: 1 leader, committed up to entry 10",
       "  terms led: A 1",
       "",
-      "Gaps, of which nothing is known:",
-      `  A may have gone on after the last of its records (${file}:8)`,
-      "  there is no recording of C, a member of cluster cluster",
+      "Gaps that could not be checked:",
+      `  A may have kept running after its last record (${file}:8)`,
+      "  no recording found for C, a member of cluster cluster",
       "",
-      "Accepted: 2 recordings, and nothing in them breaks a rule of Raft.",
+      "Accepted: 2 recordings, no Raft rule violations found.",
       "",
     ].join("\n"),
   );
@@ -74,7 +74,7 @@ test("`verify` exits with 1 for a violation, and prints the rule and both confli
   expect({ code, stderr }).toEqual({ code: 1, stderr: "" });
   expect(stdout).toContain(
     [
-      "election-safety: A and B both lead term 2",
+      "election-safety: A and B were both leader in term 2",
       `  ${join(directory, "A/trace/A-storeA-000001.ndjson")}:12`,
       '    {"seq":11,"wall":1700000000000,"at":0,"event":"leader","term":2,',
     ].join("\n"),
@@ -147,7 +147,7 @@ test.skipIf(IS_WINDOWS)("`verify` refuses to read a device such as /dev/zero", {
   symlinkSync("/dev/zero", device);
   const { code, stderr } = await verify(device);
   expect(code).toBe(2);
-  expect(stderr).toContain("cannot be read: it is neither a file nor a directory");
+  expect(stderr).toContain(`cannot read ${device}: not a file or directory`);
 });
 
 describe("usage errors of `verify`", () => {
@@ -166,12 +166,12 @@ describe("usage errors of `verify`", () => {
   test.each([
     [[], "missing required argument"],
     [["--frobnicate", "x"], "--frobnicate"],
-    [["nowhere"], "nowhere cannot be read: there is no such file or directory"],
-    [["empty"], "empty holds no recording: name the data directory of a node"],
-    [["empty/notes.ndjson"], "notes.ndjson holds no recording"],
-    [["healthy", "nowhere"], "nowhere cannot be read"],
+    [["nowhere"], `cannot read ${join(temporary, "nowhere")}: no such file or directory`],
+    [["empty"], `no recording found in ${join(temporary, "empty")}; specify a node's data directory`],
+    [["empty/notes.ndjson"], `no recording found in ${join(temporary, "empty/notes.ndjson")}`],
+    [["healthy", "nowhere"], `cannot read ${join(temporary, "nowhere")}`],
     [["twice"], "are both file 1 of node A, store storeA"],
-    [["newer"], "is a recording of version 2, and this release reads version 1"],
+    [["newer"], "uses recording version 2, but this release reads version 1"],
   ])(
     "`verify` %j exits with 2 and prints the cause and points to --help",
     { tags: "long" },
@@ -208,7 +208,7 @@ describe("the text output of verify", () => {
     const [a, b, c] = healthy();
     for (let round = 0; round < 150; round++) c.add({ event: "term", term: 1 });
     const text = await lines(a, b, c);
-    expect(text.at(-1)).toBe("Refused: 150 findings, of which the first 20 are shown.");
+    expect(text.at(-1)).toBe("Refused: 150 findings (showing the first 20).");
   });
 
   test("`verify` escapes and shortens text from a recording before printing it", () => {

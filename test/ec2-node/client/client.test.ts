@@ -164,7 +164,7 @@ test("a server with another authority's or another host's certificate gets no re
 
 test.each([
   [{ ca: "certs/ca.pem" }, "not its path"],
-  [{ ca: 5 as never }, "no PEM certificate"],
+  [{ ca: 5 as never }, "does not contain a PEM certificate"],
   [{ ca: "", fetch }, "only one of the two"],
 ])("`createClient` rejects an unusable `ca` option: %j", (options, words) => {
   expect(() => createClient({ nodes: ["https://127.0.0.1"], ...options })).toThrow(

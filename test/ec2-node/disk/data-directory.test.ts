@@ -100,7 +100,7 @@ describe("a data directory", () => {
       for (const path of [join(root, "file"), join(root, "file", "below")]) {
         expect(() => openNodeStorage(path)).toThrow(withCode("directory-unusable"));
         expect(() => openNodeStorage(path)).toThrow(
-          /a file in its place\. Move the file away, or .*--data-dir/,
+          /it is not a directory\. Move the file that is in the way, or .*--data-dir/,
         );
       }
     }));
@@ -121,7 +121,7 @@ describe("a data directory", () => {
       database.close();
       const before = readFileSync(join(foreign, "raft.sqlite"));
       expect(() => openNodeStorage(foreign)).toThrow(withCode("directory-unusable"));
-      expect(() => openNodeStorage(foreign)).toThrow("made by another program");
+      expect(() => openNodeStorage(foreign)).toThrow("created by another program");
       expect(readFileSync(join(foreign, "raft.sqlite"))).toEqual(before);
 
       const garbage = at("garbage");
@@ -285,7 +285,7 @@ describe("disks that are full or read-only", () => {
       const done = await mounted(directory, "ro,size=1m", async () => {
         expect(() => openNodeStorage(directory)).toThrow(withCode("directory-unusable"));
         expect(() => openNodeStorage(join(directory, "below"))).toThrow(
-          /(cannot be made|is read-only)\. .* or pass another with --data-dir/,
+          /(cannot be created|is read-only)\. .* or choose another directory with --data-dir/,
         );
       });
       if (!done) skip("needs root and a mount");
@@ -297,7 +297,7 @@ describe("disks that are full or read-only", () => {
       if (IS_WINDOWS) return skip("needs file modes");
       if (process.getuid?.() === 0) return skip("root may always");
       mkdirSync(join(directory, "closed"), { mode: 0o500 });
-      expect(() => openNodeStorage(join(directory, "closed"))).toThrow(/may not read and write it/);
+      expect(() => openNodeStorage(join(directory, "closed"))).toThrow(/lacks read or write permission/);
     }),
   );
 });

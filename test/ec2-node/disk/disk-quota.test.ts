@@ -34,6 +34,6 @@ describe.skipIf(IS_WINDOWS)("an exceeded disk quota", () => {
   });
 
   test("leaves no room for a backup", () => {
-    expect(notWritten(QUOTA, "b")).toMatchObject({ message: "cannot write b: there is no room for it" });
+    expect(notWritten(QUOTA, "b")).toMatchObject({ message: "cannot write b: disk quota exceeded" });
   });
 });

@@ -49,7 +49,7 @@ test("a rename that fails with EPERM is retried only on Windows", async () => {
 
 test("EPERM from fsync is reported as a storage failure, not as a permission problem", () => {
   expect(explainError(failure("EPERM", "fsync"), "d").code).toBe("storage-failed");
-  expect(explainError(failure("EPERM", "open"), "d").message).toContain("may not read and write it");
+  expect(explainError(failure("EPERM", "open"), "d").message).toContain("lacks read or write permission");
 });
 
 test.each(["NUL", "a/con", "C:\\a\\Com1.txt\\b", "a?", "a:b\\c:d", "a.", "a \\b"])(

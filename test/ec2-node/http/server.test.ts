@@ -77,7 +77,7 @@ describe("listening", () => {
     expect(await reply.json()).toMatchObject({
       code: "too-many-connections",
       outcome: "none",
-      detail: expect.stringMatching(/^this node serves 2 connections at a time: /),
+      detail: expect.stringMatching(/^this node has reached its limit of 2 connections: /),
     });
     expect(
       (await fetch(`${url}/v1/kv/key`, { headers: { "user-agent": "Go-http-client/1.1" } })).status,
@@ -93,12 +93,12 @@ describe("listening", () => {
     expect(error).toBeInstanceOf(RaftLiteError);
     expect(error).toMatchObject({
       code: "port-in-use",
-      message: `port ${port} is in use: stop what listens there, or choose another with --port`,
+      message: `port ${port} is in use: stop the process that is using it, or choose another port with --port`,
     });
   });
 
   test.each([
-    [80, "is reserved to administrators: choose one above 1023"],
+    [80, "requires administrator privileges: choose a port above 1023"],
     [8000, "is reserved by the system: choose another"],
   ])("EACCES on port %i gives the advice: %s", async (port, advice) => {
     vi.spyOn(Server.prototype, "listen").mockImplementation(function (this: Server) {

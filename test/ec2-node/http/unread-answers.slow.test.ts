@@ -86,7 +86,9 @@ describe.each([
     const refusal = await fetch(`${server.url}/v1/kv/same`);
     expect(await refusal.json()).toMatchObject({
       code: "overloaded",
-      detail: expect.stringMatching(/^answers of \d+ MB wait for clients to read them: try again later$/),
+      detail: expect.stringMatching(
+        /^\d+ MB of responses are waiting for clients to read them: try again later$/,
+      ),
     });
     expect(await statusOf("/v1/kv/small")).toBe(200);
     for (const { socket } of clients) socket.destroy();

@@ -277,7 +277,8 @@ const REUSED_ID: PinnedCase = {
     );
     const { accepted, gaps } = await verifyRecordings(files.filter(({ store }) => store !== earlier?.store));
     return (
-      accepted && gaps.some(({ message }) => message.includes(`no recording of ${earlier?.node} with store`))
+      accepted &&
+      gaps.some(({ message }) => message.includes(`no recording found for ${earlier?.node} with store`))
     );
   },
 };

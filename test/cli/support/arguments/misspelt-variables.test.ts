@@ -32,7 +32,7 @@ test.each([
   ["RAFT_TLS_CERT_FILE", "RAFT_TLS_CERT"],
 ])("the warning for the misspelt environment variable %s suggests %s", (name, meant) => {
   expect(warnings({ [name]: "1" }, nodeCommand())).toEqual([
-    `raft-lite: Warning: the variable ${name} is not read: did you mean ${meant}?`,
+    `raft-lite: Warning: environment variable ${name} is not recognized; did you mean ${meant}?`,
   ]);
 });
 

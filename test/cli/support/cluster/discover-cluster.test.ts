@@ -54,7 +54,7 @@ test("a member counts as down if neither the CLI nor the node that relays its re
 
 test("if the only reachable node cannot relay status requests (release 0.1), the quorum summary uses that node's health", async () => {
   const { summary } = await throughTunnel(() => Response.json({}, { status: 404 }));
-  expect(summary).toBe("A is in touch with a majority");
+  expect(summary).toBe("A is in contact with a majority");
 });
 
 test("discovery adds no members if as many addresses are given as the cluster has members", async () => {
@@ -108,6 +108,6 @@ test("when a token is used, the CLI queries each Durable Object member through t
 
 test("when a token is used and the given node cannot relay (release 0.1), the CLI asks for the other members' addresses", async () => {
   const reports = await withToken(() => null);
-  expect(reports[1]).toMatchObject({ status: null, reason: "no answer through A: give this address too" });
+  expect(reports[1]).toMatchObject({ status: null, reason: "no response via A; add this address to --url" });
   expect(assessCluster(reports).quorum).toBe(true);
 });

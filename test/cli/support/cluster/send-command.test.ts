@@ -52,7 +52,7 @@ test.each(["SET x=5", "GET ticket"])(
 
 test("a command to a node of an earlier release is sent only once, without a call id (idempotency key)", async () => {
   const { ids, send } = await serve(answers(400, { code: "bad-parameter" }), breaks);
-  await expect(send()).rejects.toThrow(/^cannot reach .* \(it may have been carried out/);
+  await expect(send()).rejects.toThrow(/^cannot reach .* \(outcome unknown: it may have been applied/);
   expect(ids).toEqual([expect.any(String), undefined]);
 });
 
@@ -68,12 +68,12 @@ test("if a retry is rejected after a lost response, the command's outcome is pri
     breaks,
     answers(507, { code: "storage-full", detail: "full", outcome: "none" }),
   );
-  await expect(send()).rejects.toThrow("may have been carried out");
+  await expect(send()).rejects.toThrow("may have been applied");
   expect(printed()).toMatchObject({ code: "storage-full", outcome: "unknown" });
 });
 
 test.each([
-  noLeaderError("no leader was known in time; the command was not carried out", "none", null),
+  noLeaderError("timed out waiting for a leader; the command was not carried out", "none", null),
   new RaftLiteError("timeout", "another release's wording: it was not carried out", {
     status: 503,
     details: { outcome: "none" },
@@ -86,21 +86,21 @@ test.each([
 ])(
   "if a retry fails with $code after a lost response, the CLI never claims that the command was not executed",
   async (refusal) => {
-    const denial = /not (carried out|executed)/;
-    expect(refusal.message).toMatch(denial);
+    const denial = /not (carried out|executed|applied)/;
+    expect(refusal.message).toMatch(/not (carried out|executed)/);
     // A pause beyond the command's timeout ends the retries at once.
     const refuses: RequestListener = (_, response) =>
       void response.writeHead(refusal.status, { "retry-after": "60" }).end(problemText(refusal));
     const { send, write } = await serve(breaks, refuses);
     const message = String(await send().catch((error: unknown) => error));
-    expect(message).toContain("may have been carried out");
+    expect(message).toContain("may have been applied");
     expect(message + write.mock.calls.join()).not.toMatch(denial);
   },
 );
 
 test.each([
-  ["no-leader", "this node serves no client (its storage has lost data)"],
-  ["timeout", "the leader took no commands in time (its disk is slow)"],
+  ["no-leader", "this node is not serving clients (its storage has lost data)"],
+  ["timeout", "timed out waiting for the leader to accept commands (its disk is slow)"],
   ["storage-full", "the disk of node B is full"],
 ])(
   "if a retry fails with %s after a lost response, the CLI prints the node's error detail",
@@ -118,5 +118,5 @@ test.each([
 test("a closed port is reported without retries", async () => {
   const { server, send } = await serve();
   await once(server.close(), "close");
-  await expect(send()).rejects.toThrow("nobody listens there; name another node with --url");
+  await expect(send()).rejects.toThrow("connection refused; pass another node's address with --url");
 });

@@ -10,6 +10,6 @@ test("the error for a missing dependency names the package and the install comma
     encoding: "utf8",
   });
   expect(stderr).toContain(
-    "raft-lite: @absent/library is not installed: in the checkout, run npm ci --include=dev (NODE_ENV=production and omit=dev make npm skip it)\n",
+    "raft-lite: @absent/library is not installed; run npm ci --include=dev in the checkout (NODE_ENV=production and omit=dev make npm skip it)\n",
   );
 });

@@ -69,5 +69,5 @@ test("a batch file is looked up as cmd.exe does, and gets a quoted command line"
   for (const program of ["npm", "npm.cmd", join(first, "npm")])
     expect(batchLine(program, ["run", "a&b"], env)).toBe(line);
   for (const program of ["both", "nothing"]) expect(batchLine(program, [], env)).toBeNull();
-  expect(() => batchLine("npm", ["a\nb"], env)).toThrow("no line break");
+  expect(() => batchLine("npm", ["a\nb"], env)).toThrow("cannot contain line breaks");
 });

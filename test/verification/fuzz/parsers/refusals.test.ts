@@ -27,9 +27,9 @@ const nullIn = (table: string, column: string) =>
 
 test.each([
   ["a table without columns", [head, Buffer.from("010000000000000000ffffffff", "hex"), end]],
-  ["is no backup", [content("head", null), end]],
+  ["is not a Raft Lite backup", [content("head", null), end]],
   ["has format 2", [content("head", { format: 2 }), end]],
-  ["two beginnings", [head, head, end]],
+  ["duplicate header", [head, head, end]],
   ['field "index"', [head, content("end", {})]],
   ["keys cannot be read", [head, nullIn(SEGMENTS.table, "changes"), end]],
   ["keys cannot be read", [head, nullIn(KEYS.table, "key"), end]],
