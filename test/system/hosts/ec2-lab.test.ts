@@ -88,14 +88,14 @@ describe.skipIf(whyNoHosts() !== null)("the lab on EC2", { timeout: LONG_MS }, (
     region.deliveryMs = 5_000;
     const result: LabResult = await json("lab --yes --out report --student Zoë");
     region.deliveryMs = 500;
-    expect(result.summary).toBe("5 of 5 scenarios held.");
+    expect(result.summary).toBe("5 of 5 scenarios passed.");
     const [election, replication, leader, follower] = result.scenarios.map(({ sentences }) =>
       sentences.join(" "),
     );
-    expect(election).toMatch(/^[ABC] won the election in term \d+\. .* The vote of [ABC]/);
-    expect(election).toContain("before the lab began, and so were the log's entries up to index 0.");
+    expect(election).toMatch(/^[ABC] won the election in term \d+\. .* It got (a vote|votes) from [ABC]/);
+    expect(election).toContain("before the lab began, as did the writes up to log index 0.");
     expect(leader!.includes('print "Timeout" whenever')).toBe(leader!.includes("without waiting"));
-    expect(replication).toMatch(/committed SET x=5 at index 1 in term \d+, .* after it had appended it/);
+    expect(replication).toMatch(/committed SET x=5 at index 1 in term \d+, .* after appending it/);
     expect(follower).toMatch(/committed SET z=20 .* without [ABC]\..* applied SET z=20 /);
     const { lines } = result.scenarios[2]!;
     const timeOf = (pattern: RegExp) => lines.find(({ text }) => pattern.test(text))!.atMs;
@@ -105,7 +105,7 @@ describe.skipIf(whyNoHosts() !== null)("the lab on EC2", { timeout: LONG_MS }, (
       unit === "s" ? 51 : 1,
     );
     expect(leader).toMatch(
-      /won the election in term \d+\. It (found the old leader's port closed|heard no heartbeat)/,
+      /won the election in term \d+\. It (found the old leader's port closed|received no heartbeat)/,
     );
     const report = reportText();
     for (const { node, url, privateAddress } of result.instances!) {
@@ -118,7 +118,7 @@ describe.skipIf(whyNoHosts() !== null)("the lab on EC2", { timeout: LONG_MS }, (
       `| ${region.model.world.account} | ${region.model.world.region} | raft-lite | arn:aws:`,
     );
     for (const { url } of result.instances!)
-      expect(report.split("## 5. Reads: held")[1]).toMatch(
+      expect(report.split("## 5. Reads: passed")[1]).toMatch(
         new RegExp(`${url}/command .*GET z.*\\n.*"result":"20"`),
       );
     expect(report).not.toMatch(/unchecked/i);
@@ -126,17 +126,15 @@ describe.skipIf(whyNoHosts() !== null)("the lab on EC2", { timeout: LONG_MS }, (
     expect(report).toContain("Timeout → Candidate");
     expect(report).toMatch(/curl --cacert ca\.pem -X POST \S+\/command .*SET y=10/);
     const page = readFileSync(join(sandbox.directory, "report/report.html"), "utf8");
-    expect(page).toMatch(/<svg [^>]*Roles over time/);
+    expect(page).toMatch(/<svg [^>]*Roles and terms over time/);
     expect(page).not.toContain("black bar");
     expect(await activeNodes()).toBe(3);
   });
 
   test("a second run writes plain x, y and z again, and replaces the report", async () => {
     const result: LabResult = await json("lab --yes --out report");
-    expect(result.summary).toBe("5 of 5 scenarios held.");
-    expect(result.scenarios[1]!.sentences[0]).toMatch(
-      /committed SET x=5 at index 4 .* after it had appended it/,
-    );
+    expect(result.summary).toBe("5 of 5 scenarios passed.");
+    expect(result.scenarios[1]!.sentences[0]).toMatch(/committed SET x=5 at index 4 .* after appending it/);
     expect(result.scenarios[4]!.sentences.at(-1)).toBe(
       "All nodes show SET x=5, SET y=10, SET z=20 as committed.",
     );
@@ -153,7 +151,7 @@ describe.skipIf(whyNoHosts() !== null)("the lab on EC2", { timeout: LONG_MS }, (
     await writer.line("written");
     const result: LabResult = await json("lab --yes --out busy");
     await writer.kill();
-    expect(result.summary).toBe("5 of 5 scenarios held.");
+    expect(result.summary).toBe("5 of 5 scenarios passed.");
     expect(result.scenarios[1]!.sentences[0]).toMatch(/committed SET x\d+=5/);
     expect(result.scenarios[3]!.sentences.at(-1)).toContain("no longer shows all of the lab's entries");
     expect(JSON.stringify(result.scenarios.map(({ lines }) => lines))).not.toContain("private-");

@@ -31,7 +31,9 @@ describe.skipIf(reason !== null)("three hosts", () => {
         volumes.set(node, await harness.createVolume());
         const { output } = await harness.install(node, volumes.get(node)!, node.id === "C" ? "name" : "id");
         expect(output).toContain("is empty: making a file system\n");
-        expect(output).toMatch(new RegExp(`^raft-lite: .* runs \\(node ${node.id} of cluster lab\\)$`, "m"));
+        expect(output).toMatch(
+          new RegExp(`^raft-lite: .* is running \\(node ${node.id} of cluster lab\\)$`, "m"),
+        );
       }),
     );
   }, 120_000);

@@ -237,7 +237,7 @@ describe.skipIf(reason !== null)("a host", () => {
       const process = await node.mainPid();
       expect(await update(broken)).toEqual({
         code: 1,
-        output: expect.stringMatching(/does not run under .*: nothing is changed\n$/),
+        output: expect.stringMatching(/does not run under .*: nothing was changed\n$/),
       });
       expect([await node.mainPid(), await version(), await answers()]).toEqual([process, "2.0.0", true]);
     });
@@ -259,9 +259,9 @@ describe.skipIf(reason !== null)("a host", () => {
       );
       expect([code, output]).toEqual([
         1,
-        expect.stringMatching(/does not answer on port 8000: going back to /),
+        expect.stringMatching(/is not responding on port 8000: rolling back to /),
       ]);
-      expect(output).toMatch(/was not installed; the release before it runs\n$/);
+      expect(output).toMatch(/was not installed; the previous release is running\n$/);
       expect([await version(), await answers()]).toEqual(["2.0.0", true]);
     });
 
@@ -270,14 +270,14 @@ describe.skipIf(reason !== null)("a host", () => {
       harness.cloud.deny("ssm");
       await host.outputOf("systemctl", "restart", "raft-lite");
       await until("it says so", () =>
-        node.lines.some((line) => line.includes("going on with the secret of the last start")),
+        node.lines.some((line) => line.includes("using the secret from the last start")),
       );
       await until("it answers", answers);
       // Without a cached secret, the node fails to start and logs what is missing. systemd keeps retrying.
       await host.outputOf("rm", "/run/raft-lite/secret");
       expect((await host.run("systemctl", "restart", "raft-lite")).code).not.toBe(0);
       await until("it says so", () =>
-        node.lines.some((line) => line.includes("must allow ssm:GetParameter of it")),
+        node.lines.some((line) => line.includes("must allow ssm:GetParameter on it")),
       );
       harness.cloud.allow("ssm");
       await until("it answers", answers);

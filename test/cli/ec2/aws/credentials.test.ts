@@ -128,6 +128,6 @@ test("the error names the status of a credentials endpoint that keeps failing", 
   sandbox,
 }) => {
   expect(await outcome(sandbox, await failingEndpoint(sandbox, [503, 503, 503, 503]))).toMatch(
-    /^cannot get AWS credentials: the container's endpoint keeps failing: .*503$/,
+    /^cannot get AWS credentials: the container credentials endpoint keeps failing: .*503$/,
   );
 });

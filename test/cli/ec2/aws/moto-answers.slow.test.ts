@@ -26,7 +26,7 @@ describe.skipIf(whyNoMoto() !== null)("HTTP error responses from AWS", () => {
     expect(refused.stderr.trim().split("\n")).toEqual([
       expect.stringContaining("not permitted: ec2:AllocateAddress"),
     ]);
-    expect(refused.stdout).toMatch(/\d+ of \d+ steps are done, and what they made is kept/);
+    expect(refused.stdout).toMatch(/\d+ of \d+ steps completed, and their changes were kept/);
     moto.tap.answer = () => null;
     expect((await moto.run("destroy", "--yes", "--delete-data")).ending?.code).toBe(0);
     expect(await contents(moto.env.AWS_ENDPOINT_URL!)).toEqual([]);

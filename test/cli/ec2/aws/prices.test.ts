@@ -30,10 +30,10 @@ describe("what a cluster costs", () => {
     expect(estimate.usdPerMonth).toBeCloseTo(15.27, 6);
     expect(estimate.unknown).toEqual(["3 × x9.mega"]);
     expect(costLines(estimate, "us-east-1").slice(0, 4)).toEqual([
-      "3 × x9.mega              no price known",
-      "54 GB of gp3 volumes              $4.32",
-      "3 public IPv4 addresses          $10.95",
-      "without it                       $15.27 a month, $0.021 an hour",
+      "3 × x9.mega              price unknown",
+      "54 GB of gp3 volumes             $4.32",
+      "3 public IPv4 addresses         $10.95",
+      "subtotal                        $15.27 a month, $0.021 an hour",
     ]);
   });
 
@@ -51,11 +51,11 @@ describe("what a cluster costs", () => {
       "54 GB of gp3 volumes      $4.32",
       "3 public IPv4 addresses  $10.95",
       "total                    $60.82 a month, $0.083 an hour",
-      `An estimate: on-demand list of us-east-1, ${PRICES_OF}.`,
+      `Estimated from on-demand prices in us-east-1, ${PRICES_OF}.`,
       "Traffic between zones and out of the region is extra.",
     ]);
     expect(costLines(estimateCost(usual), "eu-central-1").at(-2)).toBe(
-      `An estimate: on-demand list of us-east-1, ${PRICES_OF}; eu-central-1 has prices of its own.`,
+      `Estimated from on-demand prices in us-east-1, ${PRICES_OF}; prices in eu-central-1 may differ.`,
     );
     expect(costLines(estimateCost({ ...usual, nodes: 1 }), "us-east-1")[2]).toMatch(
       /^1 public IPv4 address /,

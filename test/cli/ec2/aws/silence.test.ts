@@ -10,10 +10,10 @@ import { test } from "../../../support/process/sandbox-test.ts";
 /** Runs the real AWS SDK against a loopback server that never completes a response. */
 
 test.for([
-  ["environment", "before", /does not answer/],
-  ["environment", "within", /does not answer/],
-  ["AssumeRole", "before", /does not answer/],
-  ["container", "before", /does not answer/],
+  ["environment", "before", /timed out/],
+  ["environment", "within", /timed out/],
+  ["AssumeRole", "before", /timed out/],
+  ["container", "before", /is not responding/],
   ["sso-renewed", "before", /expired/],
 ] as const)(
   "with AWS credentials from %s, a request times out if the server stalls %s its response",

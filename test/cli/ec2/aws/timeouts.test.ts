@@ -24,7 +24,7 @@ describe("a request that AWS throttles or defers is retried", () => {
     d.cloud.misbehaviour.refuse("ec2", "CreateVolume", error);
     const run = await d.up();
     expect((run.error as RaftLiteError).code).toBe("aws-busy");
-    expect(run.error?.message).toMatch(/ec2:CreateVolume: AWS is still too busy .* again later/);
+    expect(run.error?.message).toMatch(/AWS is still throttling ec2:CreateVolume .* again later/);
   });
 });
 

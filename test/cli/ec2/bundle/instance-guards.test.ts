@@ -138,7 +138,7 @@ describe.runIf(CAN_RUN)("the scripts of a release", { tags: "long" }, () => {
       "the new one does not answer",
       "curl",
       "[[ $(readlink ~/opt/raft-lite/current) == */old ]]",
-      "the release before it runs",
+      "the previous release is running",
     ],
   ] as const)("the old release stays if %s", ([, program, commands, reason]) => {
     const { machine, install, state } = updating();

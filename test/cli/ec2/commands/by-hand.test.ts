@@ -29,7 +29,7 @@ describe("a node with lost data does not prevent the repair of the other nodes",
     const d = await deprived();
     expect((await d.status()).code).toBe(1);
     const { stdout, error } = await d.up();
-    expect(stdout).toContain("note: the data volume of A is gone");
+    expect(stdout).toContain("note: the data volume of A is missing");
     expect((error as RaftLiteError).code).toBe("data-volume-lost");
     expect(nodeOf(d, "B").problem).toBeNull();
     expect((await d.status()).code).toBe(0);
@@ -41,7 +41,7 @@ describe("a node with lost data does not prevent the repair of the other nodes",
     const d = await deprived();
     expect((await d.replace("B", { force: true })).code).toBe(0);
     expect(nodeOf(d, "B").problem).toBeNull();
-    expect((await d.replace("A", { force: true })).stdout).toContain("D is a member of the cluster");
+    expect((await d.replace("A", { force: true })).stdout).toContain("D has joined the cluster");
   });
 });
 
@@ -60,7 +60,7 @@ test("an EBS volume that has no node id tag is reported as unassigned, and `--de
   };
   await d.comeBack();
   expect((await d.up()).stdout).toContain("nothing to do");
-  expect((await d.destroy()).stdout).toContain(`kept: data volume ${VolumeId} (of no node, 8 GB`);
+  expect((await d.destroy()).stdout).toContain(`kept: data volume ${VolumeId} (unassigned, 8 GB`);
   expect((await d.up()).code).toBe(0);
   expect((await d.destroy({ deleteData: true })).code).toBe(0);
   expect(inventory(d.cloud)).toEqual([]);
@@ -73,7 +73,7 @@ describe("recreating a deleted resource while running instances still use the ol
     const { code, stdout } = await d.up();
     expect(code).toBe(0);
     expect(stdout).toMatch(
-      /note: the cluster's secret is gone.* restart all at once: aws ec2 reboot-instances --instance-ids i-\w+ i-\w+ i-\w+ --region us-east-1\n/,
+      /note: the cluster secret is missing.* restart them all at once: aws ec2 reboot-instances --instance-ids i-\w+ i-\w+ i-\w+ --region us-east-1\n/,
     );
   });
 
@@ -83,7 +83,7 @@ describe("recreating a deleted resource while running instances still use the ol
     const { code, stdout } = await d.up();
     expect(code).toBe(0);
     expect(stdout).toMatch(
-      /note: the instance profile is gone.*A, B, C still have the old one.*replace NODE/,
+      /note: the instance profile is missing.*A, B, C still use the old one.*replace NODE/,
     );
   });
 
@@ -102,7 +102,7 @@ describe("the cluster record in Parameter Store", () => {
     const { error } = await d.destroy();
     expect((error as RaftLiteError).code).toBe("record-unreadable");
     expect(error?.message).toMatch(
-      /or delete it, and `.* ec2 up --region us-east-1` and `destroy` go by the tags/,
+      /or delete it so that `.* ec2 up --region us-east-1` and `destroy` find the resources by their tags/,
     );
     d.cloud.ssm.parameters.delete(RECORD);
     const instances = d.cloud.ec2.instances.all.size;

@@ -9,7 +9,8 @@ import { instanceOf, onCloud, running } from "../support/on-cloud.ts";
 /** `ec2 up` on an existing cluster, from another address than the first time. */
 
 const NEW_ADDRESS = "192.0.2.9";
-const NOTE = /^note: your address 192\.0\.2\.9\/32 is not admitted .* only 198\.51\.100\.7\/32: `([^`]+)`/m;
+const NOTE =
+  /^note: your address 192\.0\.2\.9\/32 cannot connect .* \(allowed: 198\.51\.100\.7\/32\): run `([^`]+)`/m;
 
 function upWith(
   d: Deployment,
@@ -39,7 +40,7 @@ test("the note comes before the plan that starts a stopped instance", async () =
   d.nodes.operator = NEW_ADDRESS;
   const [beforePlan, plan] = (await d.up({ wait: 0 })).stdout.split("Steps:");
   expect(beforePlan).toMatch(NOTE);
-  expect(plan).toContain("started again");
+  expect(plan).toContain("restarted");
 });
 
 test("with --json the note goes to stderr, and the document is unchanged", async () => {
@@ -63,7 +64,7 @@ test.each([
   const group = [...d.cloud.ec2.network.groups.values()].find(({ name }) => name !== "default");
   group!.rules.push({ protocol, fromPort, toPort, source: "192.0.2.0/24", description: "" });
   d.nodes.operator = NEW_ADDRESS;
-  expect((await d.up()).stdout.includes("is not admitted")).toBe(isNoted);
+  expect((await d.up()).stdout.includes("cannot connect to the nodes")).toBe(isNoted);
 });
 
 test("`ec2 up` repairs the cluster although the look-up of the address fails", async () => {

@@ -8,7 +8,7 @@ import { launchOf, onCloud, running } from "../support/on-cloud.ts";
 
 /** The prompts of the `ec2` commands. lab-command.test.ts has that of `ec2 lab`. */
 
-const NO_TERMINAL = "has nobody to answer it here: add --yes";
+const NO_TERMINAL = "without a terminal: pass --yes";
 
 const withRelease = (d: Deployment) => Object.assign(d, { bundle: bundleOf("second") });
 
@@ -19,25 +19,25 @@ interface Prompt {
 }
 
 const PROMPTS: readonly Prompt[] = [
-  { line: "up --name other --private --wait 0", question: /^Carry out these \d+ steps\?$/ },
-  { line: "up --nodes 5", question: /^Carry out / },
+  { line: "up --name other --private --wait 0", question: /^Apply these \d+ steps\?$/ },
+  { line: "up --nodes 5", question: /^Apply / },
   {
     line: "up --backup-to none",
-    question: /^Carry out /,
+    question: /^Apply /,
     arrange: (d) => d.type("up --backup-to s3://safe"),
   },
-  { line: "destroy", question: /^Take all of this away\?$/ },
-  { line: "destroy --delete-data", question: /^Take all /, arrange: (d) => d.destroy() },
+  { line: "destroy", question: /^Delete these resources\?$/ },
+  { line: "destroy --delete-data", question: /^Delete these /, arrange: (d) => d.destroy() },
   { line: "update", question: /^Update 3 of 3 nodes\?$/, arrange: withRelease },
   { line: "update --rollback", question: /^Update 3 of 3 /, arrange: (d) => withRelease(d).update() },
   { line: "replace B", question: /^Replace the instance of B\?$/ },
-  { line: "replace B --new-node", question: /^Replace B by D\?$/ },
+  { line: "replace B --new-node", question: /^Replace B with D\?$/ },
   {
     line: "replace C",
-    question: /^Replace C by D\?$/,
+    question: /^Replace C with D\?$/,
     arrange: (d) => d.cloud.ec2.volumes.all.delete(launchOf(d, "C").volumeId),
   },
-  { line: "replace B --keep-id", question: /^Give up the data of B/, arrange: (d) => d.nodes.wipe("B") },
+  { line: "replace B --keep-id", question: /^Discard the data of B/, arrange: (d) => d.nodes.wipe("B") },
 ];
 
 test.for(PROMPTS)(
@@ -124,7 +124,7 @@ test.skipIf(process.stdin.isTTY)(
       ec2Command().parseAsync(["destroy", "--region", "us-east-1", ...flags], { from: "user" });
     await destroy();
     await expect(destroy("--delete-data")).rejects.toThrow(NO_TERMINAL);
-    expect(written.mock.calls.join()).toContain("Of the cluster raft-lite in us-east-1");
+    expect(written.mock.calls.join()).toContain("Resources of cluster raft-lite in us-east-1");
     expect(inventory(cloud)).toMatchObject([{ kind: "volume", state: "available" }]);
   },
 );

@@ -9,7 +9,7 @@ describe("`ec2 destroy`", () => {
     const { code, stdout } = await d.destroy();
     expect(code).toBe(0);
     expect(stdout.match(/^kept: data volume vol-\w+ \([ABC], 10 GB, us-east-1[abc]\)/gm)).toHaveLength(3);
-    expect(stdout).toContain("nothing tagged raft-cluster=raft-lite is left but the data volumes");
+    expect(stdout).toContain("nothing tagged raft-cluster=raft-lite is left except the data volumes");
     expect(inventory(d.cloud).map(({ kind, state }) => `${kind} ${state}`)).toEqual(
       Array(3).fill("volume available"),
     );
@@ -34,7 +34,7 @@ describe("`ec2 destroy`", () => {
     await d.up();
     await d.destroy();
     const { error } = await d.up({ requested: { dataGb: 50 } });
-    expect(error?.message).toMatch(/has left data volumes of 10 GB.*leave --data-gb away/);
+    expect(error?.message).toMatch(/left data volumes of 10 GB.*omit --data-gb/);
     expect((await d.up({ requested: { dataGb: 10 } })).code).toBe(0);
   });
 
@@ -45,7 +45,7 @@ describe("`ec2 destroy`", () => {
     const [first] = d.cloud.ec2.volumes.all.keys();
     d.cloud.ec2.volumes.all.delete(first!);
     const { error } = await d.up();
-    expect(error?.message).toMatch(/has left the data volumes .*--delete-data/);
+    expect(error?.message).toMatch(/left the data volumes .*--delete-data/);
   });
 
   test("`ec2 destroy` asks for confirmation and changes nothing if declined", async () => {
@@ -54,7 +54,7 @@ describe("`ec2 destroy`", () => {
     const before = inventory(d.cloud);
     d.answer = false;
     expect(await d.destroy()).toMatchObject({ code: 1 });
-    expect(d.questions).toEqual(["Take all of this away?"]);
+    expect(d.questions).toEqual(["Delete these resources?"]);
     expect(inventory(d.cloud)).toEqual(before);
   });
 
@@ -80,7 +80,7 @@ describe("`ec2 destroy`", () => {
     interfaces.all.set(foreign.id, foreign);
     const { error, stdout } = await d.destroy();
     expect(error?.message).toContain("DependencyViolation");
-    expect(stdout).toMatch(/\d+ of \d+ steps are done.*ec2 destroy --region us-east-1.* goes on from there/);
+    expect(stdout).toMatch(/\d+ of \d+ steps completed.*ec2 destroy --region us-east-1.* to resume/);
     interfaces.all.delete(foreign.id);
     expect(await d.destroy()).toMatchObject({ code: 0 });
   });

@@ -84,10 +84,14 @@ describe("`ec2 replace --keep-id`", () => {
   }, async () => {
     const d = await wiped();
     d.nodes.waiting.add("B");
-    expect((await d.replace("B", KEEP)).error?.message).toMatch(/^after 300 s: B: no member yet/);
+    expect((await d.replace("B", KEEP)).error?.message).toMatch(
+      /^timed out after 300 s \(B: not a member yet/,
+    );
     const { id } = instanceOf(d, "B");
     d.comeBack(3_600_000);
-    expect((await d.replace("B", KEEP)).error?.message).toMatch(/^after 300 s: B: no member yet/);
+    expect((await d.replace("B", KEEP)).error?.message).toMatch(
+      /^timed out after 300 s \(B: not a member yet/,
+    );
     d.nodes.waiting.clear();
     await expectBack(d);
     expect(instanceOf(d, "B").id).toBe(id);
@@ -97,7 +101,7 @@ describe("`ec2 replace --keep-id`", () => {
     tags: "long",
   }, async () => {
     const d = await wiped();
-    expect((await d.replace("B", { ...KEEP, wait: 0 })).stdout).toContain("Not waited for");
+    expect((await d.replace("B", { ...KEEP, wait: 0 })).stdout).toContain("Not waiting");
     const instances = d.cloud.ec2.instances.all.size;
     await d.replace("B", { ...KEEP, wait: 0 });
     expect(d.cloud.ec2.instances.all.size).toBe(instances);
@@ -130,7 +134,7 @@ describe("`ec2 replace --keep-id`", () => {
     const d = await wiped();
     await expectBack(d);
     const before = changes(d);
-    expect((await d.replace("B", KEEP)).stdout).toContain("B has come back already");
+    expect((await d.replace("B", KEEP)).stdout).toContain("B has already rejoined");
     expect(changes(d)).toBe(before);
   });
 
@@ -138,7 +142,7 @@ describe("`ec2 replace --keep-id`", () => {
     const d = await wiped();
     d.answer = false;
     expect((await d.replace("B", KEEP)).code).toBe(1);
-    expect(d.questions.at(-1)).toMatch(/^Give up the data of B/);
+    expect(d.questions.at(-1)).toMatch(/^Discard the data of B/);
     expect(launchOf(d, "B").keepsId).toBe(false);
   });
 });
@@ -158,7 +162,7 @@ describe("a node without data keeps its id only after an explicit --keep-id", ()
     expect(stdout).toContain(LINE);
     dropVolume(d, "B");
     expect((await d.up()).error).toMatchObject({ code: "data-volume-lost" });
-    expect((await d.replace("B")).stdout).toContain("D is a member of the cluster, in the place of B.");
+    expect((await d.replace("B")).stdout).toContain("D has joined the cluster, replacing B.");
   });
 
   test("if an instance launched with `--keep-id` terminates before joining, `ec2 up` relaunches it without the flag", {
@@ -178,9 +182,9 @@ describe("a node without data keeps its id only after an explicit --keep-id", ()
 describe("`ec2 replace --keep-id` is refused before anything is changed", () => {
   test("--keep-id needs --force for a healthy node, even if only the leader can reach the node", async () => {
     const d = await running();
-    await expectRefusal(d, "node-is-well", "add --force");
+    await expectRefusal(d, "node-is-well", "pass --force");
     d.nodes.hidden.add("B");
-    await expectRefusal(d, "node-is-well", "add --force");
+    await expectRefusal(d, "node-is-well", "pass --force");
     d.nodes.hidden.clear();
     await expectBack(d, { force: true });
     expect(launchOf(d, "B").keepsId).toBe(true);
@@ -189,7 +193,7 @@ describe("`ec2 replace --keep-id` is refused before anything is changed", () => 
   test("--keep-id is refused if the other nodes have no majority, even with --force", async () => {
     const d = await wiped();
     d.nodes.broken.add("C");
-    await expectRefusal(d, "majority-in-danger", "C nobody listens there", { force: true });
+    await expectRefusal(d, "majority-in-danger", "C connection refused", { force: true });
   });
 
   test("--keep-id is refused if the operator can reach no node", async () => {
@@ -217,7 +221,7 @@ describe("`ec2 replace --keep-id` is refused before anything is changed", () => 
     const d = await wiped();
     d.nodes.broken.add("D");
     await d.replace("B", { newNode: true, wait: 30 });
-    expect((await d.replace("B", KEEP)).error?.message).toContain('"B" is no node of the cluster');
+    expect((await d.replace("B", KEEP)).error?.message).toContain('"B" is not a node of this cluster');
     expect((await d.replace("D", KEEP)).error).toMatchObject({ code: "not-a-member" });
   });
 

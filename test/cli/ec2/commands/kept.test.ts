@@ -42,12 +42,12 @@ describe("resources that are not the cluster's", () => {
     }
     expect(await runUnchanged(d, "destroy --delete-data --yes")).toMatchObject({ code: 0 });
     const refusal = async () => (await runUnchanged(d, "up --yes")).error?.message;
-    expect(await refusal()).toContain(`the IAM role ${ROLE} exists and does not belong`);
+    expect(await refusal()).toContain(`the IAM role ${ROLE} already exists and does not belong`);
     d.cloud.iam.roles.all.clear();
     for (const profile of d.cloud.iam.profiles.values()) profile.role = null;
-    expect(await refusal()).toContain(`the instance profile ${ROLE} exists and does not belong`);
+    expect(await refusal()).toContain(`the instance profile ${ROLE} already exists and does not belong`);
     d.cloud.iam.profiles.clear();
-    expect(await refusal()).toMatch(/^the security group .* exists and does not belong/);
+    expect(await refusal()).toMatch(/^the security group .* already exists and does not belong/);
   });
 
   test.for([
@@ -115,9 +115,9 @@ test("--yes and --json do not make `destroy` delete data, and it says what it wi
   const d = await running();
   const volumes = dataVolumes(d);
   d.answer = false;
-  expect((await d.destroy()).stdout).toContain("3 data volumes are kept");
+  expect((await d.destroy()).stdout).toContain("3 data volumes will be kept");
   const { stdout } = await d.destroy({ deleteData: true });
-  expect(stdout).not.toContain("are kept");
+  expect(stdout).not.toContain("will be kept");
   for (const id of volumes) expect(stdout).toContain(id);
   expect(await d.type("destroy --yes --json")).toMatchObject({ code: 0 });
   expect(inventory(d.cloud).map(({ id }) => id)).toEqual(volumes.toSorted());
@@ -126,9 +126,9 @@ test("--yes and --json do not make `destroy` delete data, and it says what it wi
 test("the line that resumes `destroy` has --delete-data only if the failed run had it", async () => {
   const d = await running();
   d.cloud.misbehaviour.denied.add("ec2:TerminateInstances");
-  expect((await d.destroy()).stdout).toMatch(/ec2 destroy --region \S+ goes on/);
+  expect((await d.destroy()).stdout).toMatch(/ec2 destroy --region \S+ to resume/);
   expect((await d.destroy({ deleteData: true })).stdout).toMatch(
-    /ec2 destroy --delete-data --region \S+ goes on/,
+    /ec2 destroy --delete-data --region \S+ to resume/,
   );
 });
 
@@ -157,7 +157,7 @@ test("`authorize` revokes nothing if AWS names no block of a private cluster's V
   const d = onCloud();
   await d.type("up --private --wait 0");
   for (const vpc of d.cloud.ec2.network.vpcs.values()) Object.assign(vpc, { cidr: undefined });
-  expect((await runUnchanged(d, "authorize")).error?.message).toContain("no address block of the VPC");
+  expect((await runUnchanged(d, "authorize")).error?.message).toContain("no CIDR block for the VPC");
 });
 
 test("`up`, `update` and `replace` keep the volumes, the secrets and the backup setting", async () => {
@@ -251,7 +251,7 @@ describe("refusals that --yes does not override", () => {
     const d = await running();
     await expectRefusal(d, "replace B --keep-id --yes", "node-is-well");
     expect(await d.type("replace B --keep-id --force")).toMatchObject({ code: 0 });
-    expect((await runUnchanged(d, "replace B --keep-id --yes")).stdout).toContain("has come back already");
+    expect((await runUnchanged(d, "replace B --keep-id --yes")).stdout).toContain("has already rejoined");
     const [before] = instances(d, "B");
     await d.type("replace B --keep-id --force");
     expect(instances(d, "B")).not.toEqual([before]);
@@ -285,7 +285,7 @@ describe("refusals that --yes does not override", () => {
     const d = await running();
     d.bundle = bundleOf("second");
     d.nodes.broken.add("B").add("C");
-    expect((await d.type("update --yes")).error?.message).toContain("never two nodes are to be down");
+    expect((await d.type("update --yes")).error?.message).toContain("only one node may be down at a time");
     expect(d.nodes.installs).toEqual([]);
     instanceOf(d, "C").state = "stopped";
     await expectRefusal(d, "update --yes", "node-incomplete");

@@ -37,7 +37,7 @@ test("the check of --out changes no earlier report, and notices a directory in a
     "earlier",
   ]);
   mkdirSync(join(out, "report.md"));
-  expect(() => checkReportDirectory(out)).toThrow("name another directory with --out");
+  expect(() => checkReportDirectory(out)).toThrow("use --out to choose another directory");
 });
 
 test("a blank --student is refused", async () => {
@@ -82,7 +82,7 @@ test("the lab writes and crashes nothing without a yes, and keeps an earlier rep
     expect(await d.ec2("lab", "--out", out, ...flags)).toMatchObject({ code: 1 });
   d.answer = "no terminal";
   expect((await d.ec2("lab", "--out", out)).error?.message).toMatch(
-    /^"Run the lab on raft-lite\?" .*add --yes/,
+    /^cannot prompt "Run the lab on raft-lite\?" .*pass --yes/,
   );
   // With --yes, the next obstacle is a report that cannot be written.
   const { error } = await d.ec2("lab", "--out", join(out, "report.html"), "--yes");

@@ -29,7 +29,7 @@ const REFUSALS: readonly Refusal[] = [
     name: "credentials that AWS does not know",
     arrange: (d) => refused(d, "sts", "GetCallerIdentity", "InvalidClientTokenId"),
     code: "credentials-refused",
-    says: [/does not accept these credentials/, /are they right/],
+    says: [/rejected the credentials/, /check that they are correct/],
   },
   {
     name: "credentials that have expired",
@@ -56,7 +56,7 @@ const REFUSALS: readonly Refusal[] = [
       for (const [id, { zone }] of subnets) if (/[cd]$/.test(zone)) subnets.delete(id);
     },
     code: "too-few-zones",
-    says: [/three zones are needed/, /us-east-1a, us-east-1b/, /--region/],
+    says: [/three zones are required/, /us-east-1a, us-east-1b/, /--region/],
   },
   {
     name: "an instance type that two zones do not offer",
@@ -87,13 +87,13 @@ const REFUSALS: readonly Refusal[] = [
       d.cloud.ec2.catalogue.maxElasticIps = 2;
     },
     code: "quota-reached",
-    says: [/3 Elastic IP addresses are needed/, /of the 2/, /Service Quotas|--private/],
+    says: [/3 Elastic IP addresses are needed/, /its quota of 2/, /Service Quotas|--private/],
   },
   {
     name: "the bucket's name taken by another account",
     arrange: (d) => d.cloud.s3.addBucket("raft-lite-raft-lite-123456789012-us-east-1", "999999999999"),
     code: "not-permitted",
-    says: [/bucket raft-lite-raft-lite-123456789012-us-east-1, which may be another account's/],
+    says: [/bucket raft-lite-raft-lite-123456789012-us-east-1, which may belong to another account/],
   },
   {
     name: "an unrelated IAM role with the same name",
@@ -103,7 +103,10 @@ const REFUSALS: readonly Refusal[] = [
       d.cloud.iam.roles.all.set(name, { ...own, name, trust: "{}", description: "", policies: new Map() });
     },
     code: "name-taken",
-    says: [/the IAM role raft-lite-raft-lite-us-east-1 exists and does not belong to this cluster/, /--name/],
+    says: [
+      /the IAM role raft-lite-raft-lite-us-east-1 already exists and does not belong to this cluster/,
+      /--name/,
+    ],
     leaves: [/^role/],
   },
   {
@@ -126,7 +129,10 @@ const REFUSALS: readonly Refusal[] = [
     name: "no capacity for instances in one zone",
     arrange: (d) => d.cloud.misbehaviour.withoutCapacity({ when: ({ input }) => input.DryRun !== true }),
     code: "no-capacity",
-    says: [/no room at present for a t3\.small in us-east-1a/, /run the command again later|--instance-type/],
+    says: [
+      /currently has no capacity for a t3\.small in us-east-1a/,
+      /run the command again later|--instance-type/,
+    ],
     leaves: [/./],
   },
   {
@@ -139,7 +145,7 @@ const REFUSALS: readonly Refusal[] = [
       });
     },
     code: "instance-ended",
-    says: [/ended \(.*Client error on launch\)/, /run .*up.* again/],
+    says: [/terminated \(.*Client error on launch\)/, /run .*up.* again/],
     leaves: [/./],
   },
 ];
@@ -160,9 +166,9 @@ describe("a failed `ec2` command prints one line with the problem and advice", (
       if (leaves === undefined) expect(left).toEqual([]);
       else if (left.length > 1) {
         // The cluster is partly created, so the output must say what exists, and how to continue or undo it.
-        expect(ended.stdout).toMatch(/\d+ of \d+ steps are done, and what they made is kept/);
+        expect(ended.stdout).toMatch(/\d+ of \d+ steps completed, and their changes were kept/);
         expect(ended.stdout).toMatch(
-          /ec2 up --region us-east-1.*goes on.*ec2 destroy --region us-east-1.*takes it away/,
+          /ec2 up --region us-east-1.*to resume.*ec2 destroy --region us-east-1.*to clean up/,
         );
       }
     },
@@ -209,7 +215,7 @@ test("a launch that is denied for lack of iam:PassRole reports that permission",
     { when: ({ input }) => input.DryRun !== true },
   );
   const { error } = await d.up();
-  expect(error?.message).toMatch(/^not permitted: ec2:RunInstances, for want of iam:PassRole \(/);
+  expect(error?.message).toMatch(/^not permitted: ec2:RunInstances, which requires iam:PassRole \(/);
 });
 
 describe("`ec2 up` with one IAM permission missing", () => {

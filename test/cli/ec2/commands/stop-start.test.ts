@@ -7,10 +7,10 @@ test("stop leader stops the leader, status names the way back, and start takes i
   const stopped = await deployment.ec2("stop", "Leader", "--json");
   expect(JSON.parse(stopped.stdout)).toMatchObject({ node: "A", wasLeader: true });
   expect([...deployment.nodes.stopped]).toEqual(["A"]);
-  expect((await deployment.status()).stdout).toMatch(/if A was stopped, `.* ec2 start A /);
+  expect((await deployment.status()).stdout).toMatch(/if A was stopped, run `.* ec2 start A /);
   expect((await deployment.ec2("start")).stdout).toContain("Started A: ");
   expect((await deployment.ec2("start")).stdout).toContain("No node is stopped.");
-  expect((await deployment.ec2("start", "a")).stdout).toContain("A runs already.");
+  expect((await deployment.ec2("start", "a")).stdout).toContain("A is already running.");
 });
 
 test("stop refuses to leave no majority unless forced, and start does not wait for one", async () => {
@@ -45,7 +45,7 @@ test("five nodes may lose two", async () => {
 
 test("stop refuses when no node answers here, and an unknown node is wrong usage", async () => {
   const deployment = await running();
-  expect((await deployment.ec2("stop", "Z")).error?.message).toContain("it has A, B, C");
+  expect((await deployment.ec2("stop", "Z")).error?.message).toContain("expected one of A, B, C");
   deployment.nodes.operator = "198.51.100.99";
   expect((await deployment.ec2("stop", "A")).error?.message).toContain("ec2 authorize");
   expect(deployment.nodes.stopped.size).toBe(0);

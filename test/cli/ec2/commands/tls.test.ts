@@ -49,7 +49,7 @@ test("a cluster that an earlier release created without TLS stays without TLS", 
   expect(await d.replace("B")).toMatchObject({ code: 0 });
   expect(await d.up({ requested: { nodes: 5 } })).toMatchObject({ code: 0 });
   expect([schemes(d), d.cloud.ssm.parameters.size]).toEqual([["http"], 2]);
-  expect((await d.ca()).error?.message).toContain("made without TLS");
+  expect((await d.ca()).error?.message).toContain("created without TLS");
 });
 
 test("the certificate is valid for 825 days, the limit of macOS, and `ec2 up` renews it in its last year", async () => {
@@ -61,7 +61,9 @@ test("the certificate is valid for 825 days, the limit of macOS, and `ec2 up` re
   const now = vi.spyOn(Date, "now").mockReturnValue(Number(validToDate) - 366 * DAY_MS);
   expect((await d.status()).stdout).not.toContain("certificate");
   now.mockReturnValue(Number(validToDate) - 364 * DAY_MS);
-  expect((await d.status()).stdout).toMatch(/certificate ends on \d{4}-\d\d-\d\d: .* up.* renews it/);
+  expect((await d.status()).stdout).toMatch(
+    /certificate expires on \d{4}-\d\d-\d\d\. Run .* up.* to renew it/,
+  );
   expect(await d.up()).toMatchObject({ code: 0 });
   expect(d.cloud.calls.filter(({ operation }) => operation === "SendCommand")).toHaveLength(3);
   expect((await d.up()).stdout).toContain("nothing to do");

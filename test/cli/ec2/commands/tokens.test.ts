@@ -90,7 +90,7 @@ test.each([
   ["", "is empty"],
   ["ops short all", "line 1 of the token list"],
   [`shop ${SECRET} write:shop/`, 'needs a token with the "all" permission'],
-  [`ops ${SECRET} all # ${"é".repeat(2048)}`, "holds at most 4096"],
+  [`ops ${SECRET} all # ${"é".repeat(2048)}`, "is limited to 4096"],
   [`ops {{${SECRET}}} all`, "SSM does not allow"],
   ["short", "can replace a list of tokens"],
 ])("an unusable list changes nothing (%#)", async (list, reason) => {
@@ -130,7 +130,7 @@ test("the tokens are kept as long as the volumes, and turn --auth on", async () 
   const admin = await printed(d);
   const { stdout } = await d.destroy();
   expect(stdout).toContain("up --auth --region");
-  expect(stdout).toContain("but the data volumes and the tokens");
+  expect(stdout).toContain("except the data volumes and the tokens");
   expect(await d.up()).toMatchObject({ code: 0 });
   expect(await printed(d)).toBe(admin);
   await d.destroy();

@@ -48,7 +48,7 @@ describe("`ec2 up`", () => {
       "tcp 8000-8000 0.0.0.0/0",
       "tcp 8000-8000 10.1.0.0/16",
     ]);
-    expect(stdout).toContain("open to every address");
+    expect(stdout).toContain("open to all addresses");
   });
 
   test("`ec2 up` rejects an invalid CIDR block before any AWS request", async () => {
@@ -124,7 +124,7 @@ describe("`ec2 up`", () => {
     expect(stdout).toContain("3 of 3 nodes follow");
     d.nodes.broken.add("B");
     expect((await d.status()).stdout).toContain(
-      "B: no answer: its node does not answer on the instance either",
+      "B: no response: does not respond locally on its instance either",
     );
   });
 
@@ -189,7 +189,9 @@ describe("`ec2 up`", () => {
     };
     const { error, stdout } = await d.up({ wait: 120 });
     expect((error as RaftLiteError).code).toBe("not-ready");
-    expect(error?.message).toMatch(/^after 120 s: B: nobody listens there\. Everything is kept/);
+    expect(error?.message).toMatch(
+      /^timed out after 120 s \(B: connection refused\)\. All resources were kept/,
+    );
     const [, b] = [...d.cloud.ec2.instances.all.keys()];
     expect(stdout).toContain(`cloud-init: a line of ${b}`);
     expect(d.cloud.world.now - started).toBeLessThan(300_000);
@@ -202,7 +204,7 @@ describe("`ec2 up`", () => {
     d.nodes.broken.add("A");
     expect(await d.up({ wait: 0 })).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining("Not waited for"),
+      stdout: expect.stringContaining("Not waiting"),
     });
   });
 

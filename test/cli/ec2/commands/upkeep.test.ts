@@ -62,7 +62,7 @@ describe("`ec2 replace`", () => {
     d.nodes.broken.add("A");
     const { error } = await d.replace("B");
     expect((error as RaftLiteError).code).toBe("majority-in-danger");
-    expect(error?.message).toMatch(/without B .*A nobody listens there.*--force/);
+    expect(error?.message).toMatch(/without B: .*A connection refused.*--force/);
     expect(instanceOf(d, "B").state).toBe("running");
     d.nodes.broken.delete("A");
     expect((await d.replace("B", { force: true })).code).toBe(0);
@@ -88,22 +88,24 @@ describe("`ec2 replace`", () => {
     const started = d.cloud.world.now;
     const { code, stdout } = await d.replace("B");
     expect(code).toBe(0);
-    expect(stdout).toContain("note: no node answers here");
-    expect(stdout).toContain("Not waited for: ");
+    expect(stdout).toContain("note: no node is reachable");
+    expect(stdout).toContain("Not waiting. ");
     expect(d.cloud.world.now - started).toBeLessThan(200_000);
-    expect((await d.replace("B", { wait: 300 })).error?.message).toMatch(/^after 300 s: B: /);
+    expect((await d.replace("B", { wait: 300 })).error?.message).toMatch(/^timed out after 300 s \(B: /);
   });
 
   test("`ec2 replace` rejects an unknown node id and lists the known ids", async () => {
     const d = await running();
-    expect((await d.replace("D")).error?.message).toMatch(/"D" is no node of the cluster: it has A, B, C/);
+    expect((await d.replace("D")).error?.message).toMatch(
+      /"D" is not a node of this cluster: expected one of A, B, C/,
+    );
   });
 
   test("`ec2 replace --instance-type` also changes the cluster's recorded instance type", async () => {
     const d = await running();
     expect((await d.replace("A", { instanceType: "m7i.large" })).code).toBe(0);
     expect(instanceOf(d, "A").type).toBe("m7i.large");
-    expect((await d.up()).stdout).toMatch(/note: B .*is a t3\.small and not a m7i\.large/);
+    expect((await d.up()).stdout).toMatch(/note: B .*is a t3\.small, not a m7i\.large/);
   });
 
   test("`ec2 replace` configures the new instance to join the existing cluster", async () => {
@@ -178,7 +180,7 @@ describe("`ec2 update`", () => {
     d.nodes.broken.add("B").add("C");
     const { error } = await d.update();
     expect(error?.message).toMatch(
-      /^stopped at B .*C nobody listens there, and never two nodes are to be down/,
+      /^stopped at B .*C connection refused, and only one node may be down at a time/,
     );
     expect(d.nodes.installs).toEqual([]);
   });
@@ -207,7 +209,7 @@ describe("`ec2 update`", () => {
 
   test("a rollback is refused before the first update", async () => {
     const d = await running();
-    expect((await d.update({ rollback: true })).error?.message).toContain("nothing to go back to");
+    expect((await d.update({ rollback: true })).error?.message).toContain("nothing to roll back to");
   });
 });
 
@@ -259,7 +261,7 @@ describe("`ec2 status`", () => {
   test("`ec2 status` fails with one line if the cluster does not exist", async () => {
     const d = onCloud();
     const { error } = await d.status();
-    expect(error?.message).toMatch(/there is no cluster raft-lite in us-east-1/);
+    expect(error?.message).toMatch(/cluster raft-lite not found in us-east-1/);
   });
 });
 
@@ -290,7 +292,7 @@ describe("`ec2 command`", () => {
   test("`ec2 command` suggests `ec2 authorize` if no node responds", async () => {
     const d = await running();
     d.nodes.operator = "203.0.113.99";
-    expect((await d.command("GET x")).error?.message).toMatch(/^no node answers here \(A: .*ec2 authorize/);
+    expect((await d.command("GET x")).error?.message).toMatch(/^no node is reachable \(A: .*ec2 authorize/);
     expect(d.sent).toEqual([]);
   });
 });

@@ -23,20 +23,20 @@ describe("--client-cidr", () => {
     ],
     ["203.0.113.255/25", /use 203\.0\.113\.128\/25 for the block/],
     ["1.2.3.4/0", /use 0\.0\.0\.0\/0 for the block/],
-    ["2001:db8::/32", /"2001:db8::\/32" is IPv6, and the nodes have IPv4 addresses only/],
+    ["2001:db8::/32", /"2001:db8::\/32" is IPv6, but the nodes have only IPv4 addresses/],
     ["::1", /is IPv6/],
-    ["", /"" is not a block of IPv4 addresses: say for example/],
-    ["198.51.100.7,", /"" is not a block/],
-    ["198.51.100.0/33", /"198.51.100.0\/33" is not a block/],
-    ["198.51.100.0/", /is not a block/],
-    ["198.51.100.0/24/8", /is not a block/],
-    ["198.51.100.0/-1", /is not a block/],
-    ["198.51.100.0/0x8", /is not a block/],
-    ["198.51.100", /is not a block/],
+    ["", /"" is not an IPv4 address or CIDR block \(for example/],
+    ["198.51.100.7,", /"" is not an IPv4 address or CIDR block/],
+    ["198.51.100.0/33", /"198.51.100.0\/33" is not an IPv4 address or CIDR block/],
+    ["198.51.100.0/", /is not an IPv4 address or CIDR block/],
+    ["198.51.100.0/24/8", /is not an IPv4 address or CIDR block/],
+    ["198.51.100.0/-1", /is not an IPv4 address or CIDR block/],
+    ["198.51.100.0/0x8", /is not an IPv4 address or CIDR block/],
+    ["198.51.100", /is not an IPv4 address or CIDR block/],
     // A leading zero is rejected, because some programs read it as octal.
-    ["010.0.0.1", /is not a block/],
-    ["auto", /"auto" is not a block/],
-    ["everyone\u001b[2J", /is not a block/],
+    ["010.0.0.1", /is not an IPv4 address or CIDR block/],
+    ["auto", /"auto" is not an IPv4 address or CIDR block/],
+    ["everyone\u001b[2J", /is not an IPv4 address or CIDR block/],
   ])("`--client-cidr` rejects %j", (text, message) => {
     const error = failure(() => readCidrs(text));
     expect(isUsageError(error)).toBe(true);
@@ -63,26 +63,26 @@ describe("the operator's address", () => {
 
   const refused = new Error("fetch failed", { cause: new Error("connect ECONNREFUSED") });
   test.each<[string, typeof fetch, RegExp]>([
-    ["a connection error", async () => Promise.reject(refused), /could not be asked: connect ECONNREFUSED\)/],
+    ["a connection error", async () => Promise.reject(refused), /failed: connect ECONNREFUSED\)/],
     [
       "a timeout",
       async () => Promise.reject(new DOMException("late", "TimeoutError")),
-      /could not be asked: no answer within 5 s\)/,
+      /failed: timed out after 5 s\)/,
     ],
-    ["status 403", answer("forbidden", 403), /could not be asked: it answered 403\)/],
+    ["status 403", answer("forbidden", 403), /failed: HTTP 403\)/],
     [
       "an HTML page",
       answer("<html>Please log in to the hotel's network</html>"),
-      /did not answer with an IPv4 address/,
+      /did not return an IPv4 address/,
     ],
-    ["an empty body", answer(""), /did not answer with an IPv4 address/],
-    ["IPv6", answer("2001:db8::1"), /did not answer with an IPv4 address/],
-    ["two addresses", answer("18.185.20.7, 10.0.0.1"), /did not answer with an IPv4 address/],
+    ["an empty body", answer(""), /did not return an IPv4 address/],
+    ["IPv6", answer("2001:db8::1"), /did not return an IPv4 address/],
+    ["two addresses", answer("18.185.20.7, 10.0.0.1"), /did not return an IPv4 address/],
     ...["10.1.2.3", "172.31.0.1", "192.168.1.1", "100.64.0.1", "127.0.0.1", "169.254.169.254", "0.0.0.0"].map(
       (address): [string, typeof fetch, RegExp] => [
         address,
         answer(address),
-        /answered with [\d.]+, which is not a public address/,
+        /returned [\d.]+, which is not a public address/,
       ],
     ),
     ["multicast", answer("224.0.0.1"), /not a public address/],
@@ -96,7 +96,7 @@ describe("the operator's address", () => {
       );
       expect(error).toMatchObject({ code: "operator-address-unknown" });
       expect(error.message).toMatch(reason);
-      expect(error.message).toMatch(/^your own address is not known .*: use --client-cidr ADDRESS/);
+      expect(error.message).toMatch(/^cannot detect your IP address .*: pass --client-cidr with the address/);
       expect(error.message).not.toMatch(/\n|html/);
     },
   );

@@ -45,6 +45,6 @@ describe("the confirmation prompt", () => {
       (error) => error,
     );
     expect(isUsageError(error)).toBe(true);
-    expect(error.message).toBe('"Create\\nthese?" has nobody to answer it here: add --yes');
+    expect(error.message).toBe('cannot prompt "Create\\nthese?" without a terminal: pass --yes');
   });
 });

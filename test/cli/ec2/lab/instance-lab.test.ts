@@ -102,22 +102,22 @@ test("nodes may have any ids, and without log lines the report claims no time or
   tags: "long",
 }, async () => {
   const { result, crashes } = await scriptedLab({});
-  expect([result.summary, crashes]).toEqual(["5 of 5 scenarios held.", ["A", "C"]]);
+  expect([result.summary, crashes]).toEqual(["5 of 5 scenarios passed.", ["A", "C"]]);
   const told = result.scenarios.flatMap(({ sentences }) => sentences).join(" ");
   expect(told).toContain(
-    "D leads in term 2. Its instance's journal does not have the lines of that election.",
+    "D is the leader in term 2. The journal on its instance has no log lines from that election.",
   );
-  expect(told).not.toMatch(/\d m?s\b|heard no heartbeat/);
+  expect(told).not.toMatch(/\d m?s\b|received no heartbeat/);
   const page = toHtml(reportBlocks(result));
   expect(page).toMatch(/>D<\/text>/);
-  expect(page).not.toContain("Roles over time");
+  expect(page).not.toContain("Roles and terms over time");
 });
 
 test("writes that push the lab's entries out of /status fail nothing", { tags: "long" }, async () => {
   const afterWrite = (log: Entry[]) =>
     log.push(...Array(150).fill({ term: log.at(-1)!.term, cmd: "SET other=1" }));
   const { result, polled } = await scriptedLab({ afterWrite });
-  expect([result.summary, [...polled]]).toEqual(["5 of 5 scenarios held.", ["status?log=10"]]);
+  expect([result.summary, [...polled]]).toEqual(["5 of 5 scenarios passed.", ["status?log=10"]]);
   expect(result.scenarios[4]!.sentences.at(-1)).toContain("may end at different entries");
 });
 
@@ -138,14 +138,14 @@ test("a lost write fails its scenario, and no node is crashed after that", async
 test("a key that has appeared since the lab chose it is not overwritten", { tags: "long" }, async () => {
   const { log, result } = await scriptedLab({ keys: { y: holding("10"), z: holding("mine") } });
   expect(log.map(({ cmd }) => cmd)).toEqual(["SET x=5", "SET y=10", expect.stringMatching(/^SET z\d+=20$/)]);
-  expect(result.scenarios[4]!.sentences[0]).toMatch(/^GET z\d+ gave 20 /);
+  expect(result.scenarios[4]!.sentences[0]).toMatch(/^GET z\d+ returned 20 /);
 });
 
 test("the report does not claim a write without a node whose timer had restarted it", {
   tags: "long",
 }, async () => {
   const { result } = await scriptedLab({ isTimerFast: true });
-  expect(result.scenarios[2]!.sentences.join(" ")).not.toContain("two nodes of three");
+  expect(result.scenarios[2]!.sentences.join(" ")).not.toContain("two of three nodes");
   expect(result.scenarios[3]!.result).toBe("left out");
   expect(result.scenarios[4]!.steps.filter(({ line }) => line.includes("/status"))).toHaveLength(3);
 });
@@ -171,7 +171,7 @@ test("the report names account and caller, shows GET z at every node, and lists 
   const report = toMarkdown(reportBlocks(result));
   expect(report).toContain("| 123456789012 | r | c | arn:aws:iam::123456789012:user/ada |");
   for (const id of IDS)
-    expect(report.split("## 5. Reads: held")[1]).toMatch(
+    expect(report.split("## 5. Reads: passed")[1]).toMatch(
       new RegExp(`/${id}/command .*GET z.*\\n.*"result":"20"`),
     );
   expect(report + closingLines(result).join()).not.toMatch(/unchecked/i);
@@ -183,7 +183,7 @@ test("a read that misses the last write fails", { tags: "long" }, async () => {
   const { result } = await scriptedLab({ onRead: (id) => (id === "C" ? { result: null } : undefined) });
   expect(result.scenarios[4]!.failure).toMatchObject({
     code: "keeps-committed",
-    evidence: "C answered GET z with null, although SET z=20 was committed at index 2",
+    evidence: "C responded to GET z with null, although SET z=20 was committed at index 2",
   });
 });
 
@@ -195,5 +195,5 @@ test("a client that overwrites z during a read fails nothing", { tags: "long" },
 test("a read that gets 503 is sent again", { tags: "long" }, async () => {
   let reads = 0;
   const { result } = await scriptedLab({ onRead: () => (reads++ === 0 ? { status: 503 } : undefined) });
-  expect([result.summary, reads]).toEqual(["5 of 5 scenarios held.", 4]);
+  expect([result.summary, reads]).toEqual(["5 of 5 scenarios passed.", 4]);
 });

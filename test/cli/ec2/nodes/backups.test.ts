@@ -76,7 +76,7 @@ test("a failed first backup fails `up`, and backups in an earlier folder do not 
   const { error } = await d.up({ requested: { backupTo: "s3://other" } });
   expect(error?.message).toMatch(/failed: AccessDenied.*s3:PutObject on s3:\/\/other\/raft-lite-/);
   expect((await d.status()).stdout).toMatch(
-    /failed at \S+: AccessDenied\nwarning: no good backup in s3:\/\/other/,
+    /failed at \S+: AccessDenied\nwarning: no known good backup in s3:\/\/other/,
   );
   d.nodes.backups.isDenied = false;
   expect((await d.up()).stdout).toContain("Backup: s3://other/");
@@ -112,14 +112,16 @@ test.each([false, true])(
 test("after failed first backups, the error names the last bucket that worked", async () => {
   const d = await running();
   d.nodes.backups.isDenied = true;
-  expect((await d.up({ requested })).error?.message).toMatch(/up --backup-to none.*` turns backups off/);
+  expect((await d.up({ requested })).error?.message).toMatch(
+    /To turn backups off, run `.*up --backup-to none.*`/,
+  );
   d.nodes.backups.isDenied = false;
   await d.up();
   d.nodes.backups.isDenied = true;
   expect((await d.up({ requested })).error?.message).not.toContain("stopped");
   for (const backupTo of ["s3://saef", "s3://saef", "s3://sfae"])
     expect((await d.up({ requested: { backupTo } })).error?.message).toMatch(
-      /Backups to s3:\/\/safe\/raft have stopped: `.* up --backup-to s3:\/\/safe\/raft[ `]/,
+      /Backups to s3:\/\/safe\/raft have stopped: run `.* up --backup-to s3:\/\/safe\/raft[ `]/,
     );
 });
 

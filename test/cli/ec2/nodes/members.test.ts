@@ -24,7 +24,7 @@ describe("a node whose data is lost", () => {
     });
     const { code, stdout } = await d.replace("B");
     expect(code).toBe(0);
-    expect(stdout).toContain("D is a member of the cluster, in the place of B.");
+    expect(stdout).toContain("D has joined the cluster, replacing B.");
     expect(b.state).toBe("terminated");
     expect(ids(d)).toEqual(["A null", "C null", "D null"]);
     expect(launchOf(d, "D")).toMatchObject({ joins: true, replaces: "B" });
@@ -39,10 +39,10 @@ describe("a node whose data is lost", () => {
     dropVolume(d, "C");
     await d.replace("C");
     const instances = d.cloud.ec2.instances.all.size;
-    expect((await d.replace("C")).stdout).toContain("D is a member of the cluster, in the place of C.");
+    expect((await d.replace("C")).stdout).toContain("D has joined the cluster, replacing C.");
     expect(d.cloud.ec2.instances.all.size).toBe(instances);
     dropVolume(d, "D");
-    expect((await d.replace("D")).stdout).toContain("E is a member of the cluster, in the place of D.");
+    expect((await d.replace("D")).stdout).toContain("E has joined the cluster, replacing D.");
   });
 
   test("`ec2 replace --new-node` keeps the damaged volume, and no later cluster uses it", async () => {
@@ -50,7 +50,7 @@ describe("a node whose data is lost", () => {
     const { volumeId } = launchOf(d, "B");
     expect((await d.replace("B", { newNode: true })).code).toBe(0);
     expect(ids(d)).toEqual(["A null", "C null", "D null"]);
-    expect((await d.destroy()).stdout).toContain(`kept: data volume ${volumeId} (of no node`);
+    expect((await d.destroy()).stdout).toContain(`kept: data volume ${volumeId} (unassigned`);
     expect((await d.up()).code).toBe(0);
     expect(ids(d)).toEqual(["A null", "C null", "D null"]);
   });
@@ -59,7 +59,7 @@ describe("a node whose data is lost", () => {
     const d = await running();
     dropVolume(d, "B");
     d.nodes.broken.add("D");
-    expect((await d.replace("B", { wait: 30 })).error?.message).toMatch(/^after 30 s: D: /);
+    expect((await d.replace("B", { wait: 30 })).error?.message).toMatch(/^timed out after 30 s \(D: /);
     expect((await d.replace("D", { newNode: true })).code).toBe(0);
     expect(launchOf(d, "E")).toMatchObject({ joins: true, replaces: "B" });
     expect(ids(d)).toEqual(["A null", "C null", "E null"]);
@@ -79,7 +79,7 @@ describe("a node whose data is lost", () => {
     const d = onCloud();
     expect((await d.up({ requested: { private: true } })).code).toBe(0);
     dropVolume(d, "B");
-    expect((await d.replace("B")).stdout).toContain("D is a member of the cluster");
+    expect((await d.replace("B")).stdout).toContain("D has joined the cluster");
   });
 
   test("`ec2 replace` refuses to create a new node if no other node responds with the member list", async () => {
@@ -89,7 +89,7 @@ describe("a node whose data is lost", () => {
     const instances = d.cloud.ec2.instances.all.size;
     expect((await d.replace("B")).error).toMatchObject({
       code: "not-founded",
-      message: expect.stringMatching(/no node tells/),
+      message: expect.stringMatching(/no node returned the member list/),
     });
     expect(d.cloud.ec2.instances.all.size).toBe(instances);
   });
@@ -112,7 +112,7 @@ describe("`ec2 up --nodes 5` on a cluster of three", () => {
     expect(await d.status()).toMatchObject({ code: 0, stdout: expect.stringMatching(/5 of 5 nodes follow/) });
     expect((await d.up({ requested: { nodes: 5 } })).stdout).toContain("nothing to do");
     expect((await d.up({ requested: { nodes: 3 } })).error?.message).toMatch(
-      /has 5 nodes, and none is taken away/,
+      /has 5 nodes, and nodes cannot be removed/,
     );
   });
 
@@ -123,7 +123,7 @@ describe("`ec2 up --nodes 5` on a cluster of three", () => {
     await d.cloud.clock.sleep(60_000);
     expect((await d.up({ requested: { nodes: 5 } })).error).toMatchObject({
       code: "not-founded",
-      message: expect.stringMatching(/C never joined the others/),
+      message: expect.stringMatching(/C never joined the cluster/),
     });
   });
 });

@@ -69,13 +69,13 @@ describe("impossible node placements", () => {
     [
       "in fewer than three zones",
       { subnets: subnets("1a", "1b") },
-      /three zones are needed.*in 1a, 1b: give subnets/,
+      /three zones are required.*in 1a, 1b: pass --subnets with subnets/,
     ],
     ["where there are no subnets", { subnets: [] }, /the subnets are in none/],
     [
       "where fewer than three zones offer the instance type",
       { offered: new Set(["1a", "1b"]) },
-      /t3\.small is offered in only 1a, 1b of 1a, 1b, 1c, 1d, and three zones are needed: take another --instance-type/,
+      /t3\.small is offered in only 1a, 1b of 1a, 1b, 1c, 1d, but three zones are required: choose another --instance-type/,
     ],
     ["where no zone offers the instance type", { offered: new Set() }, /t3\.small is offered in none of 1a/],
     [
@@ -91,7 +91,7 @@ describe("impossible node placements", () => {
           ["B", "1a"],
         ] as const),
       },
-      /would put a majority of the nodes into 1a/,
+      /would put a majority of the nodes in 1a/,
     ],
   ];
   test.each(cases)("nodes cannot be placed %s", (_, more, expected) => {

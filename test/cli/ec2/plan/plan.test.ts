@@ -228,13 +228,13 @@ describe("`ec2 up`", () => {
 
   test("`ec2 up` fails before any change if a resource outside the cluster already has a required name", () => {
     expect(() => up({ ...NOTHING, foreign: ["the IAM role raft-lite-x"] })).toThrow(
-      /the IAM role raft-lite-x exists and does not belong to this cluster: choose another --name/,
+      /the IAM role raft-lite-x already exists and does not belong to this cluster: choose another --name/,
     );
   });
 
   test("`ec2 up` fails if a node that has run before has lost its data volume", () => {
     const found = { ...WHOLE, volumes: without(WHOLE.volumes, "B") };
-    expect(() => up(found)).toThrow(/the data volume of B is gone/);
+    expect(() => up(found)).toThrow(/the data volume of B is missing/);
   });
 
   test("`ec2 up` refuses to choose between two unattached volumes of one node", () => {
@@ -242,7 +242,7 @@ describe("`ec2 up`", () => {
     const used = { ...WHOLE, volumes: [twin, ...WHOLE.volumes] };
     expect(up(used)).toEqual([]);
     const free = { ...used, volumes: used.volumes.map((one) => ({ ...one, instanceId: null })) };
-    expect(() => up(free)).toThrow(/2 data volumes carry the id B \(vol-twin, vol-B\)/);
+    expect(() => up(free)).toThrow(/2 data volumes are tagged with the id B \(vol-twin, vol-B\)/);
   });
 
   test("`ec2 up` identifies a node's instance by its network interface, and ignores a copy with the same tags", () => {
@@ -250,7 +250,7 @@ describe("`ec2 up`", () => {
     const found = { ...WHOLE, instances: [copy, ...WHOLE.instances] };
     expect(up(found)).toEqual([]);
     expect(planUp({ record: RECORD, clientCidrs: null, rolePolicy: POLICY, ...PLACE }, found).notes).toEqual([
-      "the instance i-copy carries the cluster's tag and is no node's: take the tags off it, or `raft-lite ec2 destroy` ends it too",
+      "the instance i-copy has the cluster's tag but does not belong to any node: remove its tags, or `raft-lite ec2 destroy` will terminate it too",
     ]);
     expect(planReplace("B", found)).toEqual([
       { kind: "begin-replacement", node: "B", instanceId: "i-B" },
@@ -273,8 +273,8 @@ describe("`ec2 up`", () => {
     );
     expect(steps).toEqual([]);
     expect(notes).toEqual([
-      "the security group has a rule that is not this program's: tcp 22-22 from 0.0.0.0/0",
-      "B (i-B) is a t3.micro and not a t3.small: `raft-lite ec2 replace B` changes it",
+      "the security group has a rule that raft-lite does not manage: tcp 22-22 from 0.0.0.0/0",
+      "B (i-B) is a t3.micro, not a t3.small: run `raft-lite ec2 replace B` to change it",
     ]);
   });
 });
@@ -356,5 +356,5 @@ test("every step of a deployment plan has its own description", () => {
   const texts = steps.map((step) => stepText(step, names));
   expect(new Set(texts).size).toBe(texts.length);
   expect(texts).toContain("+ port 8000 open to 0.0.0.0/0");
-  expect(texts).toContain("- data volume of B with all it holds (vol-B, 10 GB)");
+  expect(texts).toContain("- data volume of B and all its data (vol-B, 10 GB)");
 });

@@ -159,7 +159,7 @@ describe("the size of the user data", () => {
     expect(() => userData(launch)).toThrow(
       expect.objectContaining({
         code: "user-data-too-large",
-        message: expect.stringMatching(/node A has \d+ bytes and EC2 takes 16384/),
+        message: expect.stringMatching(/node A is \d+ bytes, but the EC2 limit is 16384/),
       }),
     );
   });

@@ -189,7 +189,7 @@ describe("--private", () => {
     const d = onCloud();
     const { stdout } = await d.up({ ...PRIVATE, clientCidr: "198.51.100.7" });
     expect(clients(d)).toEqual(["198.51.100.7/32"]);
-    await d.type(linesIn(/no client in the VPC.*/.exec(stdout)?.[0])[0]!);
+    await d.type(linesIn(/clients in the VPC cannot connect.*/.exec(stdout)?.[0])[0]!);
     expect(clients(d)).toEqual(["198.51.100.7/32", "172.31.0.0/16"]);
     expect((await d.up()).stdout).not.toContain("note:");
   });

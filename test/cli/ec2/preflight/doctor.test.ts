@@ -68,8 +68,8 @@ describe("`ec2 doctor`", () => {
     expect(lines.get("credentials")?.text).toBe(
       "arn:aws:iam::123456789012:user/operator, account 123456789012",
     );
-    expect(lines.get("vCPUs")?.text).toBe("0 of 32 are used, 6 more are needed");
-    expect(lines.get("addresses")?.text).toBe("0 of 5 Elastic IPs are used, 3 more are needed");
+    expect(lines.get("vCPUs")?.text).toBe("0 of 32 in use, 6 more needed");
+    expect(lines.get("addresses")?.text).toBe("0 of 5 Elastic IPs in use, 3 more needed");
     expect(code).toBe(0);
     expect(stdout.trimEnd().split("\n")).toHaveLength(lines.size);
   });
@@ -135,13 +135,13 @@ describe("`ec2 doctor`", () => {
           ],
         })),
       "region",
-      /us-east-1 has 2 zones .* take another --region$/,
+      /us-east-1 has 2 zones .* choose another --region$/,
     ],
     [
       "a missing default VPC",
       () => answer("DescribeVpcs", () => ({ Vpcs: [] })),
       "network",
-      /no default VPC in us-east-1: give subnets/,
+      /no default VPC in us-east-1: pass --subnets with subnets/,
     ],
     [
       "an instance type offered in only one zone",
@@ -150,13 +150,13 @@ describe("`ec2 doctor`", () => {
           InstanceTypeOfferings: [{ Location: "us-east-1a" }],
         })),
       "instance type",
-      /t3.small is offered in only us-east-1a of .* take another --instance-type/,
+      /t3.small is offered in only us-east-1a of .* choose another --instance-type/,
     ],
     [
       "a used-up quota of vCPUs",
       () => limitToFiveVcpus(cloud),
       "vCPUs",
-      /^0 of 5 are used, 6 more are needed: ask for more in Service Quotas/,
+      /^0 of 5 in use, 6 more needed: request an increase in Service Quotas/,
     ],
     [
       "a used-up quota of addresses",
@@ -165,13 +165,13 @@ describe("`ec2 doctor`", () => {
           Addresses: Filters === undefined ? [{}, {}, {}] : [],
         })),
       "addresses",
-      /3 Elastic IP addresses are needed, and of the 5 .* 3 are taken: release some/,
+      /3 Elastic IP addresses are needed, but the account already uses 3 of its quota of 5 .*: release some/,
     ],
     [
       "an unrelated IAM role with the same name",
       () => answer("GetRole", () => ({ Role: { Tags: [] } })),
       "cluster",
-      /the IAM role raft-lite-raft-lite-us-east-1 exists and does not belong to this cluster: choose another --name/,
+      /the IAM role raft-lite-raft-lite-us-east-1 already exists and does not belong to this cluster: choose another --name/,
     ],
     [
       "a launch that is not permitted",
@@ -189,7 +189,7 @@ describe("`ec2 doctor`", () => {
       "denied iam:CreateRole and iam:PassRole",
       () => cloud.misbehaviour.denied.add("iam:CreateRole").add("iam:PassRole"),
       "other permissions",
-      /^not allowed: iam:CreateRole, iam:PassRole: attach the policy below to arn:aws:iam::123456789012:user\/operator; or, .*--instance-profile NAME/,
+      /^not allowed: iam:CreateRole, iam:PassRole; attach the policy below to arn:aws:iam::123456789012:user\/operator; or, .*--instance-profile NAME/,
     ],
   ])(
     "`ec2 doctor` gives advice for %s, runs the remaining checks and exits with 1",
@@ -209,7 +209,7 @@ describe("`ec2 doctor`", () => {
       "access to Service Quotas is denied",
       () => cloud.misbehaviour.denied.add("service-quotas:GetServiceQuota"),
       "vCPUs",
-      /the quota is not known \(not permitted: servicequotas:GetServiceQuota/,
+      /the quota is unknown \(not permitted: servicequotas:GetServiceQuota/,
     ],
     [
       "access to the IAM policy simulator is denied",
@@ -223,7 +223,7 @@ describe("`ec2 doctor`", () => {
         cloud.world.caller = "arn:aws:sts::123456789012:federated-user/guest";
       },
       "other permissions",
-      /IAM cannot be asked about arn:aws:sts::123456789012:federated-user\/guest/,
+      /cannot run an IAM simulation for arn:aws:sts::123456789012:federated-user\/guest/,
     ],
   ])("`ec2 doctor` reports a check as unknown when %s, and exits with 0", async (_, spoil, name, text) => {
     spoil();
@@ -282,12 +282,12 @@ describe("`ec2 doctor`", () => {
         ? page([["m7i.large"], ["t3.small"], ["p5.48xlarge"]], "more")
         : page([["m7i.large"], ["c5.large", "spot"], ["inf2.xlarge"]]);
     });
-    expect((await examine()).lines.get("vCPUs")?.text).toBe("6 of 32 are used, 6 more are needed");
+    expect((await examine()).lines.get("vCPUs")?.text).toBe("6 of 32 in use, 6 more needed");
   });
 
   test("`ec2 doctor` adapts its checks to the requested cluster: five nodes, no public addresses", async () => {
     const { lines } = await examine({ requested: { nodes: 5, private: true, instanceType: "m7i.large" } });
-    expect(lines.get("vCPUs")?.text).toBe("0 of 32 are used, 10 more are needed");
+    expect(lines.get("vCPUs")?.text).toBe("0 of 32 in use, 10 more needed");
     expect(lines.get("instance type")?.text).toMatch(/^m7i.large/);
     expect(lines.has("addresses")).toBe(false);
     expect(lines.has("ec2:AllocateAddress")).toBe(false);
@@ -297,7 +297,7 @@ describe("`ec2 doctor`", () => {
     const { lines } = await examine({ requested: { instanceType: "p5.4xlarge" } });
     expect(lines.get("vCPUs")).toEqual({
       verdict: "unknown",
-      text: "p5.4xlarge has a quota of its own, which is not looked at",
+      text: "p5.4xlarge has a separate quota, which is not checked",
     });
   });
 });
@@ -322,15 +322,15 @@ describe("`ec2 doctor` without credentials", () => {
     const { code, stdout, stderr } = await examine({ policy: true, name: "demo" });
     expect(JSON.parse(stdout).Statement.length).toBeGreaterThan(10);
     expect(stdout).toContain("raft-lite-demo-us-east-1");
-    expect(stderr).toMatch(/^note: ACCOUNT is yours to fill in: no AWS credentials/);
+    expect(stderr).toMatch(/^note: fill in ACCOUNT yourself: no AWS credentials/);
     expect(code).toBe(0);
   });
 
   test("`ec2 doctor --policy` prints the policy even if no region is set", async () => {
-    const openClients = () => Promise.reject(usageError("no region is set: give --region"));
+    const openClients = () => Promise.reject(usageError("no region is set: pass --region"));
     const { code, stdout, stderr } = await examine({ policy: true }, { openClients });
     expect(stdout).toContain("arn:aws:ec2:REGION:ACCOUNT:");
-    expect(stderr).toMatch(/^note: ACCOUNT and REGION are yours to fill in: no region is set/);
+    expect(stderr).toMatch(/^note: fill in ACCOUNT and REGION yourself: no region is set/);
     expect(code).toBe(0);
     const { code: failed, lines } = await examine({}, { openClients });
     expect(failed).toBe(1);
@@ -344,10 +344,12 @@ test("if a region's endpoints do not resolve, `ec2 doctor` looks the region up i
   const { lines } = await examine({ region: "us-eats-1" });
   expect(lines.get("region")).toEqual({
     verdict: "FAILED",
-    text: "AWS has no region us-eats-1: did you mean us-east-1?",
+    text: "unknown AWS region us-eats-1: did you mean us-east-1?",
   });
   const { lines: offline } = await examine({ region: "us-east-2" });
-  expect(offline.get("region")?.text).toMatch(/^cannot find AWS in us-east-2: is that a region/);
+  expect(offline.get("region")?.text).toMatch(
+    /^cannot resolve the AWS endpoint for us-east-2: check the region name/,
+  );
 });
 
 test("`ec2 doctor --policy` prints only the policy, and asks AWS only for the caller's identity", async () => {

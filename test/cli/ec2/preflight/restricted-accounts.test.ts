@@ -79,7 +79,7 @@ describe.each([{ hidesIam: false }, { hidesIam: true }])("an account without new
       "iam:PassRole",
       "iam:SimulatePrincipalPolicy",
     ]);
-    expect(stderr).toContain("ROLE is yours to fill in: the role of LabInstanceProfile");
+    expect(stderr).toContain("replace ROLE with the role of LabInstanceProfile");
   });
 });
 
@@ -97,7 +97,7 @@ describe("--instance-profile", () => {
 
   test("a cluster with a role of its own refuses the flag, and accepts it after the advised `destroy`", async () => {
     const d = await running();
-    expect((await d.up(WITH_PROFILE)).error?.message).toMatch(/has a role of its own.*ec2 destroy --region/);
+    expect((await d.up(WITH_PROFILE)).error?.message).toMatch(/has its own role.*ec2 destroy --region/);
     expect(await d.destroy()).toMatchObject(WELL);
     forbidNewRoles(d.cloud);
     expect(await d.up(WITH_PROFILE)).toMatchObject(WELL);
@@ -116,7 +116,7 @@ describe("--instance-profile", () => {
     d.cloud.misbehaviour.denied.delete("iam:CreateRole");
     expect((await d.up()).error?.message).toMatch(/iam:PutRolePolicy.*--instance-profile/);
     const from = d.cloud.calls.length;
-    expect((await d.up(WITH_PROFILE)).stdout).toContain("has left the role raft-lite-raft-lite-us-east-1");
+    expect((await d.up(WITH_PROFILE)).stdout).toContain("left the role raft-lite-raft-lite-us-east-1");
     expect(await d.destroy()).toMatchObject(WELL);
     expect(iamCalls(d, from).filter((name) => !name.startsWith("Get"))).toEqual([]);
   });
@@ -130,7 +130,7 @@ describe("--instance-profile", () => {
 
   test("the flag takes a name, and tells the name in an ARN", () => {
     expect(readInstanceProfile(LAB_PROFILE)).toBe(LAB_PROFILE);
-    expect(() => readInstanceProfile("")).toThrow("is not the name");
+    expect(() => readInstanceProfile("")).toThrow("is not a valid instance profile name");
     expect(() => readInstanceProfile("arn:aws:iam::1:instance-profile/team/Lab")).toThrow(
       /only the name, Lab$/,
     );
@@ -148,7 +148,7 @@ test("a lab's ended session is not called a missing permission", async () => {
   for (const rule of rules) d.cloud.misbehaviour.rules.add(rule);
   for (const { error } of [await d.status(), await d.up(), await d.destroy()]) {
     expect(error).toMatchObject({ code: "credentials-expired" });
-    expect(error?.message).toMatch(/^the lab's session has ended: start the lab again.*voc-cancel-cred/);
+    expect(error?.message).toMatch(/^the lab session has ended: restart the lab.*voc-cancel-cred/);
   }
   expect((await d.doctor()).stdout.match(/^FAILED.*/gm)).toEqual([expect.stringContaining("has ended")]);
   startAgain();

@@ -101,7 +101,7 @@ export class FakeNodes {
     const nodes = this.nodes();
     const node = nodes.find(({ instance }) => this.#addressesOf(instance).includes(asked.hostname));
     const silent = (reason: string): Promise<NodeReport> => Promise.resolve({ url, status: null, reason });
-    if (node === undefined || node.launched.clientPort !== asked.port) return silent("nobody listens there");
+    if (node === undefined || node.launched.clientPort !== asked.port) return silent("connection refused");
     const isOutside = !this.operator.startsWith("172.31.");
     if (isOutside && asked.hostname === this.#privateOf(node.instance)) return silent("does not answer");
     if (!this.#lets(node.instance, this.operator, node.launched.clientPort)) return silent("does not answer");
@@ -117,7 +117,7 @@ export class FakeNodes {
         ?.split(/\s+/)
         .includes(token ?? "none") === false
     )
-      return Promise.resolve({ url, status: null, reason: "refuses the token", isDenied: true });
+      return Promise.resolve({ url, status: null, reason: "rejected the token", isDenied: true });
     const { status, healthy } = this.#statusOf(node, nodes);
     return Promise.resolve({ url, status, healthy });
   }
@@ -209,8 +209,8 @@ export class FakeNodes {
 
   #problemOf(instance: Instance, launched: Told): string | null {
     const { now } = this.#cloud.world;
-    if (this.broken.has(launched.id) || now < instance.runningAt + BOOT_MS) return "nobody listens there";
-    if (this.stopped.has(launched.id)) return "nobody listens there";
+    if (this.broken.has(launched.id) || now < instance.runningAt + BOOT_MS) return "connection refused";
+    if (this.stopped.has(launched.id)) return "connection refused";
     const volume = this.#cloud.ec2.volumes.all.get(launched.volumeId);
     if (volume?.attachment?.instanceId !== instance.id || volume.attachment.state !== "attached") {
       return `has no volume ${launched.volumeId}`;
