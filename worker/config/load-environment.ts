@@ -60,8 +60,8 @@ function checked(env: object, binding: string): Environment | RaftLiteError {
     const durableObjects = (env as Readonly<Record<string, unknown>>)[binding];
     if (!isNamespace(durableObjects)) {
       throw badConfiguration(
-        `${binding} is bound to no class of Durable Objects: wrangler.toml must hold [[durable_objects.bindings]] with ` +
-          `name = "${binding}" and your class's class_name, or the option "binding" must say the name that it has there`,
+        `${binding} is not a Durable Object binding: wrangler.toml must contain [[durable_objects.bindings]] with ` +
+          `name = "${binding}" and your class's class_name, or the option "binding" must match the name used there`,
       );
     }
     const config = readConfig(env as Settings);
@@ -122,8 +122,8 @@ export function missingSql({ storage }: PlatformState): RaftLiteError | null {
     // Any other error will occur again when the log is opened, and is reported then.
     if (!/SQL is not enabled/.test(String(error))) return null;
     const problem = badConfiguration(
-      "the class of the objects has no SQL: name it in new_sqlite_classes under [[migrations]] in wrangler.toml, not in " +
-        'new_classes, or set storage = "sqlite" under [exports]; one that was deployed without must be deployed under another name',
+      "the Durable Object class is not SQLite-backed: list it in new_sqlite_classes under [[migrations]] in wrangler.toml, not in " +
+        'new_classes, or set storage = "sqlite" under [exports]; a class already deployed without SQLite needs a new name',
     );
     console.error(`raft-lite: ${problem.message}`);
     return problem;

@@ -52,7 +52,8 @@ export function rightRules(
     "create-sessions": {
       ...token,
       authorize(access) {
-        if (access.rights.write.length === 0) access.refuse("make sessions, since it may write no key");
+        if (access.rights.write.length === 0)
+          access.refuse("create sessions, because it has no write access");
       },
     },
     "read-all": { ...token, authorize: (access) => access.check("read", "") },

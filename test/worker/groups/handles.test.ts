@@ -46,7 +46,7 @@ describe("createRaftGroups", () => {
     });
     const room = groups.getByName("room");
     expect([ownKeys.mock.calls, get.mock.calls]).toEqual([[], []]);
-    await expect(room.count()).rejects.toThrow(/^RAFT_GROUPS is bound to no class/);
+    await expect(room.count()).rejects.toThrow(/^RAFT_GROUPS is not a Durable Object binding/);
     expect((await groups.fetch(new Request("http://edge.example/g/room/status"))).status).toBe(500);
   });
 

@@ -34,7 +34,7 @@ export class CommitWatch {
   /** The time since which uncommitted entries have waited with the commit index at `index`. Null if all entries are committed. */
   #waiting: { readonly since: number; readonly index: LogIndex } | null = null;
   /**
-   * The cached explanation of why writes cannot commit, such as "leader A waits for its disk", or null if they can. The
+   * The cached explanation of why writes cannot commit, such as "leader A is waiting for its disk", or null if they can. The
    * leader attaches it to its RPCs, so that followers can show it. `poll` refreshes it once per heartbeat interval, or in
    * every loop turn while there is a problem.
    */

@@ -226,7 +226,7 @@ describe("the hint in a refusal", () => {
     expect(refusalOf({ origin: "http://localhost:3000" })).toEqual({
       site: "http://localhost:3000",
       message:
-        "a page of http://localhost:3000 may not ask this node; --allow-origin http://localhost:3000 allows it",
+        "cross-origin request from http://localhost:3000 rejected; to allow it, use --allow-origin http://localhost:3000",
     });
   });
 
@@ -238,7 +238,7 @@ describe("the hint in a refusal", () => {
   test("the refusal of a host name suggests the matching --host-name flag", () => {
     const { message } = refusalOf({ host: "raft.lan:8000", "sec-fetch-site": "none" });
     expect(message).toBe(
-      "a browser asked for this node under raft.lan, which is none of its names; if it is one, --host-name raft.lan allows it",
+      "a browser reached this node by raft.lan, which is not an allowed hostname; to allow it, use --host-name raft.lan",
     );
   });
 
@@ -255,7 +255,7 @@ describe("the hint in a refusal", () => {
       const { site, message } = refusalOf({ origin });
       expect(site).toBeNull();
       expect(message).toBe(
-        "a page of another site may not ask this node; --allow-origin ORIGIN allows it, with the page's own origin",
+        "cross-origin request rejected; to allow it, use --allow-origin ORIGIN with the page's origin",
       );
     },
   );
