@@ -129,7 +129,7 @@ export function badVolumeText(
 /** Returns a message for each node other than `node` that has not caught up. */
 export function othersBehind({ nodes }: ClusterHealth, node: NodeName): string[] {
   const behind = nodes.filter((other) => other.id !== node && !isCaughtUp(other));
-  return behind.map(({ id, reason }) => `${id} ${reason || "is behind"}`);
+  return behind.map(({ id, reason }) => (reason ? `${id} is not ready (${reason})` : `${id} is behind`));
 }
 
 /** Returns why the cluster is not ready, or "" if there is a leader and the nodes in `ids` have caught up. */

@@ -193,7 +193,7 @@ describe("`ec2 replace --keep-id` is refused before anything is changed", () => 
   test("--keep-id is refused if the other nodes have no majority, even with --force", async () => {
     const d = await wiped();
     d.nodes.broken.add("C");
-    await expectRefusal(d, "majority-in-danger", "C connection refused", { force: true });
+    await expectRefusal(d, "majority-in-danger", "C is not ready (connection refused)", { force: true });
   });
 
   test("--keep-id is refused if the operator can reach no node", async () => {

@@ -62,7 +62,7 @@ describe("`ec2 replace`", () => {
     d.nodes.broken.add("A");
     const { error } = await d.replace("B");
     expect((error as RaftLiteError).code).toBe("majority-in-danger");
-    expect(error?.message).toMatch(/without B: .*A connection refused.*--force/);
+    expect(error?.message).toMatch(/without B: .*A is not ready \(connection refused\).*--force/);
     expect(instanceOf(d, "B").state).toBe("running");
     d.nodes.broken.delete("A");
     expect((await d.replace("B", { force: true })).code).toBe(0);
@@ -180,7 +180,7 @@ describe("`ec2 update`", () => {
     d.nodes.broken.add("B").add("C");
     const { error } = await d.update();
     expect(error?.message).toMatch(
-      /^stopped at B .*C connection refused, and only one node may be down at a time/,
+      /^stopped at B .*C is not ready \(connection refused\), and only one node may be down at a time/,
     );
     expect(d.nodes.installs).toEqual([]);
   });
