@@ -197,7 +197,7 @@ describe("`restore`", () => {
     vi.spyOn(process, "stdin", "get").mockImplementation(() => Readable.from([readFileSync(file)]) as never);
     for (const from of [file, "-"])
       for (const name of ["new/data", "empty"])
-        expect(await restore(from, join(folder, name))).toEqual(said(1, "damaged"));
+        expect(await restore(from, join(folder, name))).toEqual(said(1, "corrupt"));
     expect(readdirSync(folder, { recursive: true }).sort()).toEqual(["empty", "file"]);
   });
 

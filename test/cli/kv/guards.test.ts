@@ -177,7 +177,7 @@ describe("`kv put`", () => {
     const put = (key: string, cas: number) => kv("put", key, ...value(), "--cas", `${cas}`);
 
     test("--cas 0 creates a key, and never overwrites one", async () => {
-      expect(await put("app", 0)).toEqual(said(3, '"app" exists'));
+      expect(await put("app", 0)).toEqual(said(3, '"app" already exists'));
       expect(await put("fresh", 0)).toEqual(SILENT);
       expect(await stored()).toEqual({ ...STORED, fresh: "new" });
     });
@@ -273,8 +273,8 @@ describe("`kv import`", () => {
 
   test.each([
     ["is empty", ""],
-    ["is cut off", `[${JSON.stringify(row("app"))},`],
-    ["is no array", JSON.stringify(row("app"))],
+    ["is truncated", `[${JSON.stringify(row("app"))},`],
+    ["is not an array", JSON.stringify(row("app"))],
   ])("it imports nothing from a file that %s", async (text, content) => {
     expect(await kv("import", saved(content))).toEqual(said(1, text));
     expect(await stored()).toEqual(STORED);
