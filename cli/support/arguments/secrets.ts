@@ -68,14 +68,14 @@ function decodeCredentials(source: string, bytes: Uint8Array): string {
   const decoded = decodeText(bytes);
   const text = decoded ?? new TextDecoder().decode(bytes);
   const refuse = (problem: string) =>
-    new RaftLiteError("secret-malformed", `${source} ${problem}; save the file as UTF-8`);
+    new RaftLiteError("secret-malformed", `${source} ${problem}: save the file in the encoding UTF-8`);
   const lines = text.split(/\r\n?|\n/).map((line) => line.replace(/(^|\s)#.*/s, ""));
   if (lines.some((line) => line.includes("\0")))
     throw refuse("is binary, or UTF-16 without a byte order mark");
   if (decoded !== null) return text;
   const at = lines.findIndex((line) => line.includes("\ufffd"));
   if (at >= 0)
-    throw refuse(`has a character on line ${at + 1} in a different encoding, such as Windows-1252`);
+    throw refuse(`has a character in line ${at + 1} that is in another encoding, such as Windows-1252`);
   return text;
 }
 

@@ -118,15 +118,15 @@ function siteOf(headers: HttpRequest["headers"]): string | null {
 
 function siteMessage(site: string | null, { settingText = flagText }: PageRules): string {
   if (site === null) {
-    return `cross-origin request rejected; to allow it, use ${settingText("allow-origin", "ORIGIN")} with the page's origin`;
+    return `a page of another site may not ask this node; ${settingText("allow-origin", "ORIGIN")} allows it, with the page's own origin`;
   }
-  return `cross-origin request from ${site} rejected; to allow it, use ${settingText("allow-origin", site)}`;
+  return `a page of ${site} may not ask this node; ${settingText("allow-origin", site)} allows it`;
 }
 
 function hostMessage(host: URL | null, { settingText = flagText }: PageRules): string {
   const name = host !== null && /^[a-z0-9._-]{1,255}$/.test(host.hostname) ? host.hostname : null;
   const allowed = settingText("host-name", name ?? "NAME");
-  return `a browser reached this node by ${name ?? "a name"}, which is not an allowed hostname; to allow it, use ${allowed}`;
+  return `a browser asked for this node under ${name ?? "a name"}, which is none of its names; if it is one, ${allowed} allows it`;
 }
 
 function refused(rules: PageRules, headers: HttpRequest["headers"], message: string): RaftLiteError {

@@ -79,7 +79,7 @@ describe.each<[string, (file: string) => unknown]>([
   });
 
   test.each<[Uint8Array, RegExp]>([
-    [Buffer.from(`\xe9${SECRET}`, "latin1"), /line 1 .* Windows-1252; save the file as UTF-8/],
+    [Buffer.from(`\xe9${SECRET}`, "latin1"), /line 1 .* Windows-1252: save the file in the encoding UTF-8/],
     [Buffer.from(SECRET, "utf16le"), /UTF-16 without a byte order mark/],
     [Buffer.from([0x73, 0xff, 0x00]), /binary/],
   ])("a credential file with the bytes %j is rejected with the cause", (content, cause) => {
@@ -105,7 +105,7 @@ describe("a list of tokens", () => {
   });
 
   test.each<[string | Uint8Array, RegExp]>([
-    [Buffer.from(`# x\nshop ${SECRET} write:b\xfccher/\n`, "latin1"), /line 2 .* a different encoding/],
+    [Buffer.from(`# x\nshop ${SECRET} write:b\xfccher/\n`, "latin1"), /line 2 .* another encoding/],
     [`admin,${SECRET},all\nshop,${OTHER},write:shop/\nci,x,all\n`, /line 1 .* no commas/],
     [`admin, ${SECRET}, all\n`, /line 1 .* no commas/],
   ])("the token list %j is rejected with the cause", (content, cause) => {

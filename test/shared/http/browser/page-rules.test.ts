@@ -226,7 +226,7 @@ describe("the hint in a refusal", () => {
     expect(refusalOf({ origin: "http://localhost:3000" })).toEqual({
       site: "http://localhost:3000",
       message:
-        "cross-origin request from http://localhost:3000 rejected; to allow it, use --allow-origin http://localhost:3000",
+        "a page of http://localhost:3000 may not ask this node; --allow-origin http://localhost:3000 allows it",
     });
   });
 
@@ -238,14 +238,14 @@ describe("the hint in a refusal", () => {
   test("the refusal of a host name suggests the matching --host-name flag", () => {
     const { message } = refusalOf({ host: "raft.lan:8000", "sec-fetch-site": "none" });
     expect(message).toBe(
-      "a browser reached this node by raft.lan, which is not an allowed hostname; to allow it, use --host-name raft.lan",
+      "a browser asked for this node under raft.lan, which is none of its names; if it is one, --host-name raft.lan allows it",
     );
   });
 
   test("the error for a refused origin uses the `settingText` option to spell the setting that would allow the origin", () => {
     const settingText = (name: string, value: string) => `${name}=${value}`;
     expect(refusalOf({ origin: EVIL }, { settingText }).message).toMatch(
-      /; to allow it, use allow-origin=https:\/\/evil.example$/,
+      /; allow-origin=https:\/\/evil.example allows/,
     );
   });
 
@@ -255,7 +255,7 @@ describe("the hint in a refusal", () => {
       const { site, message } = refusalOf({ origin });
       expect(site).toBeNull();
       expect(message).toBe(
-        "cross-origin request rejected; to allow it, use --allow-origin ORIGIN with the page's origin",
+        "a page of another site may not ask this node; --allow-origin ORIGIN allows it, with the page's own origin",
       );
     },
   );
