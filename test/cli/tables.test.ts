@@ -204,7 +204,7 @@ describe("printing a command's result", () => {
 
   test("an error message mentions an unknown outcome only once", () => {
     const detail =
-      "timed out waiting for a majority to confirm the command; it may have been carried out, or may be later";
+      "timed out waiting for a majority to confirm the command; it may have been carried out, or may still be";
     expect(failure("http://h:1", { status: 503, body: { detail, outcome: "unknown" } }).message).toBe(detail);
   });
 
@@ -214,7 +214,7 @@ describe("printing a command's result", () => {
       "there is no leader (it was not applied)",
     );
     expect(failure("http://h:1", { status: 503, body: { ...body, outcome: "unknown" } }).message).toBe(
-      "there is no leader (outcome unknown: it may have been applied)",
+      "there is no leader (outcome unknown: it may have been applied, or may still be)",
     );
     expect(failure("http://h:1", { status: 404, body: undefined }).message).toContain("HTTP 404");
   });

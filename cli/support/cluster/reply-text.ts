@@ -4,7 +4,7 @@ import { printable } from "../../../shared/text/printable.ts";
 import { fieldsOf } from "../../../shared/util/json.ts";
 import type { JsonReply } from "./http-json.ts";
 
-export const PERHAPS_DONE = " (outcome unknown: it may have been applied)";
+export const PERHAPS_DONE = " (outcome unknown: it may have been applied, or may still be)";
 
 /** Converts a node's problem+json response to an error that also says whether the command may have been executed. */
 export function failure(url: string, { status, body }: JsonReply): RaftLiteError {

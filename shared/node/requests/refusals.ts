@@ -34,7 +34,7 @@ export function deposedError(
   why: () => string | null,
 ): RaftLiteError {
   if (outcome === "none") return notLeaderError(leader, leaderUrl, why);
-  const message = "this node lost leadership; the command may have been carried out, or may be later";
+  const message = "this node lost leadership; the command may have been carried out, or may still be";
   return new RaftLiteError("not-leader", message, { status: 503, details: { outcome, leader } });
 }
 

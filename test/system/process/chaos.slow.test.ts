@@ -53,6 +53,6 @@ test("`chaos cut --command` names the node that is cut off as the cause, and not
   expect(await running.ended()).toMatchObject({ code: 0 });
   const [id] = running.lines[0]!.split(" is cut off");
   expect(running.lines[1]).toBe(
-    `SET x=7: ${id} cannot reach a majority because it is cut off (outcome unknown: it may have been applied)`,
+    `SET x=7: ${id} cannot reach a majority because it is cut off (outcome unknown: it may have been applied, or may still be)`,
   );
 });

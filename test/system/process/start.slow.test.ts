@@ -264,7 +264,7 @@ describe("`raft-lite status` and `raft-lite command`", () => {
     const refused = command("SET x=8", "--url", leader.url);
     expect(await refused.ended()).toEqual({ code: 1, signal: null });
     expect(refused.stderr).toMatch(
-      /^raft-lite: timed out waiting for a leader; [^\n]* \(outcome unknown: it may have been applied\)\n$/,
+      /^raft-lite: timed out waiting for a leader; [^\n]* \(outcome unknown: it may have been applied, or may still be\)\n$/,
     );
   });
 });
