@@ -91,7 +91,7 @@ describe("exit code 2, the cause and a pointer to --help on stderr", () => {
     [["snapshot", "restore", "file"], "restore FILE"],
     [["members", "add", "D"], "--join"],
     [["backup"], "missing required argument"],
-    [["backup", "file", "--url", "127.0.0.1:8000", "--data-dir", "x"], "not both"],
+    [["backup", "file", "--url", "127.0.0.1:8000", "--data-dir", "x"], "(for a stopped node), not both"],
     [["restore", "file", "--id", "A"], "--data-dir"],
     [["restore", "file", "--data-dir", "x", "--id", "status"], '"status" is reserved as a route name'],
     [["\u001b[31mfoo"], "unknown command '\\u001b[31mfoo'"],

@@ -202,7 +202,7 @@ async function warnIfCallerIsShutOut(context: DeployContext, cluster: DeployedCl
   if (own === null || admitted.some((cidr) => overlap(cidr, own))) return;
   context.say(
     `note: your address ${own} cannot connect to the nodes (allowed: ${admitted.join(", ")}): ` +
-      `run \`${context.commandLine("authorize")}\` to allow it instead, with --add to keep the others`,
+      `run \`${context.commandLine("authorize")}\` to allow it instead of those, or pass --add to keep them`,
   );
 }
 

@@ -86,7 +86,7 @@ async function askNode(
     const [body = "", health = ""] = output.split("\n");
     const status = readStatus(parseJson(body));
     if (status !== null) return { url, status, healthy: health.trim() === "200" };
-    return { url, status, reason: "does not respond locally on its instance either" };
+    return { url, status, reason: "the node does not respond on its own instance either" };
   } catch (error) {
     return { url, status: null, reason: messageOf(error) };
   }

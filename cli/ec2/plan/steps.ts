@@ -74,7 +74,7 @@ const TEXTS: { readonly [Kind in DeployStep["kind"]]: (step: StepOf<Kind>, names
     "create-volume": ({ node }) => `+ data volume of ${node}, encrypted`,
     "retire-volume": ({ node, volumeId }) => `~ old data volume of ${node} kept, unassigned (${volumeId})`,
     "run-instance": ({ node }) => `+ instance of ${node}`,
-    "start-instance": ({ node, instanceId }) => `~ instance of ${node} restarted (${instanceId})`,
+    "start-instance": ({ node, instanceId }) => `~ stopped instance of ${node} started (${instanceId})`,
     "attach-volume": ({ node }) => `~ data volume of ${node} attached to its instance`,
     "begin-replacement": ({ node, instanceId }) => `~ ${instanceId} (${node}) marked for replacement`,
     "end-replacement": ({ node }) => `~ replacement mark of ${node} removed`,

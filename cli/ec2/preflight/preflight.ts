@@ -37,7 +37,7 @@ async function checkVcpus(account: Account, instanceType: string, count: number)
   throw new RaftLiteError(
     "quota-reached",
     `${count} × ${instanceType} need ${demand.needed} vCPUs, ` +
-      `but the account already uses ${demand.used} of its quota of ${demand.quota} in ${account.region}: ${MORE_VCPUS}`,
+      `but the account has a quota of ${demand.quota} in ${account.region} (${demand.used} in use): ${MORE_VCPUS}`,
     { details: { limit: "vcpus" } },
   );
 }
@@ -62,7 +62,7 @@ export async function checkAddresses(
   throw new RaftLiteError(
     "quota-reached",
     `${needed} Elastic IP addresses are needed, ` +
-      `but the account already uses ${used} of its quota of ${quota} in ${account.region}: ${MORE_ADDRESSES}`,
+      `but the account has a quota of ${quota} in ${account.region} (${used} in use): ${MORE_ADDRESSES}`,
     { details: { limit: "addresses" } },
   );
 }

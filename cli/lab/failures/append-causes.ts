@@ -117,7 +117,7 @@ function causeOfMissingWrite(cluster: LabCluster, missing: MissingWrite): Cause 
   const last = rpcs.at(-1);
   if (last === undefined) {
     return {
-      text: `${node.id} has not responded to any RPC from leader ${leader.id}.`,
+      text: `Leader ${leader.id} has not completed any RPC to ${node.id}.`,
       hint: "The leader must keep retrying an unreachable node. An uncaught exception may have killed that thread, so check the node output.",
     };
   }

@@ -65,7 +65,11 @@ describe("oversized and deeply nested JSON", () => {
       `{"seq":0,"wall":0,"at":0,"event":${deep}}`,
       "event object is unknown to this version",
     ],
-    ["an event name of 100,000 characters", `{"seq":0,"event":"${"x".repeat(100_000)}"}`, 'event "xxx'],
+    [
+      "an event name of 100,000 characters",
+      `{"seq":0,"event":"${"x".repeat(100_000)}"}`,
+      /event "xxx.* is unknown to this version/,
+    ],
     [
       "a deeply nested version",
       `{"format":"raft-lite-recording","version":${deep}}`,
@@ -79,7 +83,7 @@ describe("oversized and deeply nested JSON", () => {
   ])("`verify` rejects a hostile line with a short message: %s", async (_what, line, message) => {
     const verdict = await verdictOf([sealed(line)]);
     expect(brokenRules(verdict)).toEqual(["recording-chain"]);
-    expect(verdict.findings[0]?.message).toContain(message);
+    expect(verdict.findings[0]?.message).toMatch(message);
     expect(verdict.findings[0]?.message.length).toBeLessThan(300);
   });
 });

@@ -10,9 +10,9 @@ import { test } from "../../../support/process/sandbox-test.ts";
 /** Runs the real AWS SDK against a loopback server that never completes a response. */
 
 test.for([
-  ["environment", "before", /timed out/],
-  ["environment", "within", /timed out/],
-  ["AssumeRole", "before", /timed out/],
+  ["environment", "before", /timed out(?! (after|waiting))/],
+  ["environment", "within", /timed out(?! (after|waiting))/],
+  ["AssumeRole", "before", /timed out(?! (after|waiting))/],
   ["container", "before", /is not responding/],
   ["sso-renewed", "before", /expired/],
 ] as const)(

@@ -40,7 +40,7 @@ test("the note comes before the plan that starts a stopped instance", async () =
   d.nodes.operator = NEW_ADDRESS;
   const [beforePlan, plan] = (await d.up({ wait: 0 })).stdout.split("Steps:");
   expect(beforePlan).toMatch(NOTE);
-  expect(plan).toContain("restarted");
+  expect(plan).toContain("~ stopped instance of");
 });
 
 test("with --json the note goes to stderr, and the document is unchanged", async () => {

@@ -34,7 +34,7 @@ describe("`ec2 destroy`", () => {
     await d.up();
     await d.destroy();
     const { error } = await d.up({ requested: { dataGb: 50 } });
-    expect(error?.message).toMatch(/left data volumes of 10 GB.*omit --data-gb/);
+    expect(error?.message).toMatch(/with this name left data volumes of 10 GB.*omit --data-gb/);
     expect((await d.up({ requested: { dataGb: 10 } })).code).toBe(0);
   });
 
@@ -45,7 +45,7 @@ describe("`ec2 destroy`", () => {
     const [first] = d.cloud.ec2.volumes.all.keys();
     d.cloud.ec2.volumes.all.delete(first!);
     const { error } = await d.up();
-    expect(error?.message).toMatch(/left the data volumes .*--delete-data/);
+    expect(error?.message).toMatch(/with this name left the data volumes .*--delete-data/);
   });
 
   test("`ec2 destroy` asks for confirmation and changes nothing if declined", async () => {

@@ -87,7 +87,7 @@ const REFUSALS: readonly Refusal[] = [
       d.cloud.ec2.catalogue.maxElasticIps = 2;
     },
     code: "quota-reached",
-    says: [/3 Elastic IP addresses are needed/, /its quota of 2/, /Service Quotas|--private/],
+    says: [/3 Elastic IP addresses are needed/, /has a quota of 2/, /Service Quotas|--private/],
   },
   {
     name: "the bucket's name taken by another account",

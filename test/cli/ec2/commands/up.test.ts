@@ -124,7 +124,7 @@ describe("`ec2 up`", () => {
     expect(stdout).toContain("3 of 3 nodes follow");
     d.nodes.broken.add("B");
     expect((await d.status()).stdout).toContain(
-      "B: no response: does not respond locally on its instance either",
+      "B: no response: the node does not respond on its own instance either",
     );
   });
 

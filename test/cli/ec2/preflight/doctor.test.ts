@@ -165,7 +165,7 @@ describe("`ec2 doctor`", () => {
           Addresses: Filters === undefined ? [{}, {}, {}] : [],
         })),
       "addresses",
-      /3 Elastic IP addresses are needed, but the account already uses 3 of its quota of 5 .*: release some/,
+      /3 Elastic IP addresses are needed, but the account has a quota of 5 .* \(3 in use\): release some/,
     ],
     [
       "an unrelated IAM role with the same name",

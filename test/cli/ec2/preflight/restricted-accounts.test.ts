@@ -116,7 +116,9 @@ describe("--instance-profile", () => {
     d.cloud.misbehaviour.denied.delete("iam:CreateRole");
     expect((await d.up()).error?.message).toMatch(/iam:PutRolePolicy.*--instance-profile/);
     const from = d.cloud.calls.length;
-    expect((await d.up(WITH_PROFILE)).stdout).toContain("left the role raft-lite-raft-lite-us-east-1");
+    expect((await d.up(WITH_PROFILE)).stdout).toContain(
+      "an earlier run left the role raft-lite-raft-lite-us-east-1",
+    );
     expect(await d.destroy()).toMatchObject(WELL);
     expect(iamCalls(d, from).filter((name) => !name.startsWith("Get"))).toEqual([]);
   });
