@@ -67,7 +67,8 @@ const all = execFileSync("git", ["ls-files", ...(positionals.length > 0 ? positi
   .split("\n")
   .filter((path) => /\.(?:ts|js)$/.test(path))
   .flatMap(messagesOf);
-const rank = (message: string): string => createHash("sha256").update(`${values.seed} ${message}`).digest("hex");
+const rank = (message: string): string =>
+  createHash("sha256").update(`${values.seed} ${message}`).digest("hex");
 const shown =
   values.sample === undefined
     ? all

@@ -26,7 +26,8 @@ const SETTLE_MS = 300;
 
 /** Returns the position of the leader's oldest command, and the number of commands in its log. */
 async function logOf(cluster: RaftLiteCluster): Promise<{ start: number; length: number }> {
-  const reply = await fetch(`${cluster.url(await cluster.ready())}/status?log=all`);
+  const port = cluster.port(await cluster.ready());
+  const reply = await fetch(`http://127.0.0.1:${port}/status?log=all`);
   const { logStart, log } = (await reply.json()) as { logStart: number; log: unknown[] };
   return { start: logStart, length: log.length };
 }
