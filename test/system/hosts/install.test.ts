@@ -191,7 +191,7 @@ describe.skipIf(reason !== null)("a host", () => {
       const [second, third] = [await versioned("2.0.0"), await versioned("3.0.0")];
       expect(await update(second)).toEqual({
         code: 0,
-        output: expect.stringContaining("raft-lite: 2.0.0 runs"),
+        output: expect.stringContaining("raft-lite: 2.0.0 is running"),
       });
       expect([await version(), await answers()]).toEqual(["2.0.0", true]);
       expect(await releases()).toEqual([first, second.sha256].sort());
