@@ -49,6 +49,55 @@ test.for([
   expect(made.rpcAt("entries")).toBe(-Infinity);
 });
 
+describe("a peer link that holds back repeated entries", () => {
+  /** Returns a link to a peer 80 ms away, with the entries 6 to 10 and 11 to 15 in flight, and 3 to 4 queued. */
+  function holding() {
+    const made = link();
+    const send = (startedAt: number) => {
+      const rpc = { queue: "entries", startedAt, bytes: 0 } as const;
+      made.take("entries");
+      made.window.begin(rpc, true);
+      return rpc;
+    };
+    made.window.end(send(0), true, 80);
+    made.add(entries(6, 5), false);
+    const first = send(100);
+    made.add(entries(11, 5), false);
+    const second = send(110);
+    made.add(entries(3, 2), false);
+    return { made, send, first, second };
+  }
+
+  test.for([
+    { outcome: "succeeded", succeeded: true },
+    { outcome: "failed", succeeded: false },
+  ])("sends them when the last RPC in flight has $outcome", ({ succeeded }) => {
+    const { made, first, second } = holding();
+    made.window.end(first, true, 180);
+    expect(made.rpcAt("entries")).toBe(Infinity);
+    made.window.end(second, succeeded, 190);
+    expect(made.rpcAt("entries")).toBe(-Infinity);
+  });
+
+  test("pipelines their successors, although it has sent higher indexes before", () => {
+    const { made, send, first, second } = holding();
+    made.window.end(first, true, 180);
+    made.window.end(second, true, 190);
+    send(200);
+    made.add(entries(5, 1), false);
+    expect(made.rpcAt("entries")).toBe(210);
+  });
+
+  test("still pipelines heartbeats, which do not release the entries", () => {
+    const { made } = holding();
+    made.add({ ...heartbeat(1), prevLogIndex: 2 }, false);
+    made.take("control");
+    made.window.begin({ queue: "control", startedAt: 120, bytes: 0 }, true);
+    made.add(heartbeat(2), false);
+    expect([made.rpcAt("control"), made.rpcAt("entries")]).toEqual([130, Infinity]);
+  });
+});
+
 describe("the two send queues of a peer link", () => {
   test("log entries go into the `entries` send queue, and other messages go into the `control` send queue", () => {
     const made = link(heartbeat(), entries(6, 2), vote(2), forward(1, 10), {
