@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import type { NodeOptions } from "../../../../shared/node/node-options.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
+import { begin } from "../../../support/virtual/backups.ts";
 import { RARE_HEARTBEATS, World } from "../../../support/virtual/world.ts";
 
 const compaction = { leastEntries: 1e9, leastBytes: 100_000, keptEntries: 5, keptBytes: 1000 };
@@ -81,6 +82,19 @@ test("a round stops resting when the disk fills up", async () => {
   const { node, searchMs } = await beginRound();
   node.disk = { ...node.disk!, free: 0 };
   expect(await searchMs()).toBeLessThan(200);
+});
+
+test("a backup opens at once during a rest, and the round frees the log when the backup ends", async () => {
+  const { world, node } = await beginRound();
+  await world.run(100);
+  const requestedAt = world.now;
+  const backup = await begin(world, node);
+  expect(world.now - requestedAt).toBeLessThan(STEPS);
+  await world.run(5000);
+  expect(node.rows.length).toBeGreaterThan(150);
+  backup.end();
+  await world.run(1000);
+  expect(node.rows.length).toBeLessThan(20);
 });
 
 test("a round rests only if the free space is eight times the log's size", async () => {
