@@ -17,6 +17,8 @@ interface Scene {
   readonly remote: ReturnType<typeof connect<typeof till>>;
   readonly groups: () => ReturnType<typeof groupsOf>;
   readonly fetch: (path: string, init?: RequestInit) => Promise<Response>;
+  /** Returns the body of a GET. In a cluster, split votes can outlast it, so it is repeated until the others have a leader. */
+  readonly read: (path: string) => Promise<string>;
   /** Begins the silence. A call that uses `before` starts earlier, and does this itself. */
   readonly silence: () => Promise<void>;
 }
@@ -131,11 +133,8 @@ const CALLS: Record<string, Call> = {
     },
     result: "2",
   },
-  "GET by HTTP": { run: async ({ fetch }) => (await fetch("/v1/kv/key?raw")).text(), result: "1" },
-  backup: {
-    run: async ({ fetch }) => (await (await fetch("/v1/backup")).text()).includes("key"),
-    result: true,
-  },
+  "GET by HTTP": { run: ({ read }) => read("/v1/kv/key?raw"), result: "1" },
+  backup: { run: ({ read }) => read("/v1/backup"), result: expect.stringContaining("key") },
   "PUT by HTTP": {
     isForGroups: true,
     run: async ({ fetch }) => (await fetch("/v1/kv/new?cas=0", { method: "PUT", body: "1" })).json(),
@@ -186,6 +185,11 @@ function deploy(platform: VirtualPlatform, host: string, isForObject = false) {
   };
 }
 
+function hasLedBesides(member: string): boolean {
+  const led = new RegExp(`^\\[Node [^${member}]\\] Became Leader`);
+  return vi.mocked(console.log).mock.calls.some(([line]) => led.test(line));
+}
+
 const SITUATIONS = ["group", "cluster"].flatMap((host) =>
   ["A", "B", "C"].flatMap((member) =>
     ["warm", "new"].flatMap((isolate) =>
@@ -214,6 +218,11 @@ describe.for(SITUATIONS)(
         remote: connect<typeof till>(options),
         groups: worker as Scene["groups"],
         fetch: (path, init) => options.fetch(new Request(url + path, init)),
+        async read(path) {
+          const body = await (await scene.fetch(path)).text();
+          const isElecting = host === "cluster" && body.includes('"no-leader"') && !hasLedBesides(member);
+          return isElecting ? await scene.read(path) : body;
+        },
         async silence() {
           if (state === "quiesced") await pause(12_000);
           if (isolate === "new") current = createWorker();
