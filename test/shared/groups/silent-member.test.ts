@@ -185,9 +185,12 @@ function deploy(platform: VirtualPlatform, host: string, isForObject = false) {
   };
 }
 
-function hasLedBesides(member: string): boolean {
-  const led = new RegExp(`^\\[Node [^${member}]\\] Became Leader`);
-  return vi.mocked(console.log).mock.calls.some(([line]) => led.test(line));
+const loggedBesides = (member: string): string[] =>
+  vi.mocked(console.log).mock.calls.flatMap(([line]) => (line.startsWith(`[Node ${member}`) ? [] : line));
+
+function hasSplitVote(lines: string[]): boolean {
+  const terms = lines.flatMap((line) => /Candidate \(term \d+/.exec(line) ?? []);
+  return new Set(terms).size < terms.length;
 }
 
 const SITUATIONS = ["group", "cluster"].flatMap((host) =>
@@ -219,9 +222,12 @@ describe.for(SITUATIONS)(
         groups: worker as Scene["groups"],
         fetch: (path, init) => options.fetch(new Request(url + path, init)),
         async read(path) {
-          const body = await (await scene.fetch(path)).text();
-          const isElecting = host === "cluster" && body.includes('"no-leader"') && !hasLedBesides(member);
-          return isElecting ? await scene.read(path) : body;
+          const response = await scene.fetch(path);
+          const lines = loggedBesides(member);
+          const isElecting = hasSplitVote(lines) && !lines.some((line) => line.includes("Became Leader"));
+          if (host === "cluster" && response.status === 503 && isElecting) return await scene.read(path);
+          expect(response.status).toBe(200);
+          return await response.text();
         },
         async silence() {
           if (state === "quiesced") await pause(12_000);
@@ -268,13 +274,10 @@ describe.for([
           const lock = await client.lock("job");
           await pause(ms);
           platform.silent = leader;
-          const log = vi.mocked(console.log).mockClear();
+          vi.mocked(console.log).mockClear();
           for (let steps = 0; steps < 250 && !lock.lost.aborted; steps++) await pause(100);
           // Only a split vote excuses the loss: two election timeouts may exceed the lock's TTL. About 1 in 100 does.
-          const terms = log.mock.calls
-            .filter(([line]) => !line.startsWith(`[Node ${leader}`))
-            .flatMap(([line]) => /Candidate \(term \d+/.exec(line) ?? []);
-          if (lock.lost.aborted && new Set(terms).size < terms.length)
+          if (lock.lost.aborted && hasSplitVote(loggedBesides(leader)))
             expect(++excused).toBeLessThanOrEqual(2);
           else expect(lock.lost.aborted).toBe(false);
         });
