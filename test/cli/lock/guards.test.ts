@@ -126,7 +126,7 @@ test("`locks release --force` takes the name for one lock and not for a prefix, 
   expect((await client.get("job"))?.text()).toBe("state");
 });
 
-test.each(["--try", "--timeout=50ms"])(
+test.each(["--try", "--timeout=1s"])(
   "`lock %s` neither breaks a held lock nor runs its command",
   async (flag) => {
     await using held = await client.lock(`taken${flag}`);
