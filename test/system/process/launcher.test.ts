@@ -277,13 +277,32 @@ describe("the launcher of the package", () => {
     expect(output.stderr).toBe("");
   });
 
-  test("the package's launcher runs a node in its own process, without flags", async () => {
+  test("the package's launcher limits a node's young generation, without a child process", async () => {
     const output = launchPackage("", "node", "--id", "A");
     expect(await once(output.process, "close")).toEqual([0, null]);
     expect(output.stdout).toContain(`pid ${output.process.pid}\n`);
     expect(output.stdout).toContain(`arguments ["node","--id","A"]`);
-    expect(output.stdout).toContain("flags \n");
+    // Windows cannot replace a process.
+    expect(output.stdout).toContain(IS_WINDOWS ? "flags \n" : "flags --max-semi-space-size=16\n");
     expect(output.stderr).toBe("");
+  });
+
+  test("`raft-lite start` limits the young generation of its nodes on every platform", async () => {
+    const output = launchPackage("", "start");
+    expect(await once(output.process, "close")).toEqual([0, null]);
+    expect(output.stdout).toContain("flags --max-semi-space-size=16\n");
+  });
+
+  test.each(["node", "start"])("`raft-lite %s` keeps the limit when it reruns Node", async (command) => {
+    const output = launchPackage("--no-experimental-sqlite", command);
+    expect(await once(output.process, "close")).toEqual([0, null]);
+    expect(output.stdout).toContain("flags --experimental-sqlite,--max-semi-space-size=16\n");
+  });
+
+  test.each(["node", "start"])("`raft-lite %s` respects a limit in NODE_OPTIONS", async (command) => {
+    const output = launchPackage("--max_semi_space_size=32", command);
+    expect(await once(output.process, "close")).toEqual([0, null]);
+    expect(output.stdout).toContain("flags \n");
   });
 
   test("the package's launcher keeps Node's options when it reruns Node", async () => {
