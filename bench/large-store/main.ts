@@ -94,6 +94,7 @@ console.log(markdownHead(["Keys", "Written by", "Workload", ...contenders.map(({
 for (const [keys, written, fill, rows] of parts) {
   await withClusters(contenders, async (clusters) => {
     for (const cluster of clusters) await fill(cluster, keys);
+    for (const cluster of clusters) await cluster.settle();
     for (const [title, unit, measure] of rows) {
       const rounds = await inTurn(clusters, flags["warm-up"] + flags.rounds, measure);
       const figures = [...rounds.values()].map(

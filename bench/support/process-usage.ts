@@ -11,6 +11,11 @@ export function cpuUsOf(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) * TICK_US;
 }
 
+/** The time that a process's main thread has spent on a CPU, in milliseconds (the kernel's sched-stats.rst). Linux only. */
+export function mainThreadMsOf(pid: number): number {
+  return Number.parseInt(readFileSync(`/proc/${pid}/schedstat`, "latin1"), 10) / 1e6;
+}
+
 /** Resident memory of a process in bytes: now, and its peak. */
 export function memoryOf(pid: number): { readonly now: number; readonly most: number } {
   const status = readFileSync(`/proc/${pid}/status`, "latin1");
