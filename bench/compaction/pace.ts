@@ -56,7 +56,7 @@ async function measure(cluster: RaftLiteCluster, { workload, clients, seconds }:
       peakBytes = Math.max(peakBytes, (await cluster.metrics(member)).get("database_size_bytes")!);
   }, 200);
   const result = await running.finally(() => clearInterval(timer));
-  await cluster.settle();
+  await cluster.idle();
   return { ...result, peakBytes };
 }
 

@@ -20,7 +20,7 @@ export async function measureMemory(
     if (isQuick) return { freshMiB };
     await cluster.createKeys(KEY_COUNT);
     await send(cluster, TRANSACTION, CLIENTS, MEMORY_PUTS / TRANSACTION.putsPerWrite);
-    await cluster.settle();
+    await cluster.idle();
     return { freshMiB, afterMiB: memoryOf(pid).now / 2 ** 20 };
   });
 }

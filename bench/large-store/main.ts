@@ -35,6 +35,7 @@ const CLIENTS = 64;
 const REQUESTS = 8000;
 const HOT_KEYS = 1000;
 const WATCHES = 5000;
+const LARGE_COMPACTION_MS = 600_000;
 
 type Row = readonly [title: string, unit: string, measure: (cluster: BenchCluster) => Promise<number>];
 
@@ -94,7 +95,7 @@ console.log(markdownHead(["Keys", "Written by", "Workload", ...contenders.map(({
 for (const [keys, written, fill, rows] of parts) {
   await withClusters(contenders, async (clusters) => {
     for (const cluster of clusters) await fill(cluster, keys);
-    for (const cluster of clusters) await cluster.settle();
+    for (const cluster of clusters) await cluster.settle(LARGE_COMPACTION_MS);
     for (const [title, unit, measure] of rows) {
       const rounds = await inTurn(clusters, flags["warm-up"] + flags.rounds, measure);
       const figures = [...rounds.values()].map(
