@@ -7,7 +7,10 @@ const WINDOW_MS = 220;
  * Heartbeats alone use less than half as much.
  */
 const BUSY_SHARE = 0.08;
-/** A single window can fall below the average, so a round counts as finished only after this many idle windows in a row. */
+/**
+ * A single window can fall below the average, so once a round has been seen, it counts as finished only after this many idle windows
+ * in a row. An idle first window ends the wait at once: that can miss a round, but keeps heartbeats out of the usual measurement.
+ */
 const IDLE_WINDOWS = 3;
 
 /** Waits until no node is compacting its log. `cpuMs` returns the CPU time of each node's main thread. */
