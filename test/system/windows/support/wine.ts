@@ -36,13 +36,15 @@ export class Wine {
     WINEDLLOVERRIDES: "mscoree,mshtml,winemenubuilder.exe=",
     LC_ALL: "C.UTF-8",
   };
+  /** Shown when a test fails, because the programs hang if the server crashes. */
+  readonly #serverLog = join(this.#prefix, "wineserver.log");
   #runs = 0;
   /** Drive C: as a path of this machine. */
   readonly driveC: string = join(this.#prefix, "drive_c");
 
   install(): void {
     fetchPackage(NODE_PACKAGE, CACHE);
-    this.#tool("wineserver", "--persistent");
+    this.#tool("sh", "-c", 'exec wineserver --persistent 2>"$0"', this.#serverLog);
     this.#tool("wineboot", "--init");
     this.#tool("winecfg", "-v", "win10");
   }
@@ -73,7 +75,8 @@ export class Wine {
       sandbox.run("wine", "sh", words, { cwd, env: { ...this.#env, ...variables } }),
       log,
     );
-    sandbox.witness(() => `--- ${variables.TYPED ?? args.join(" ")}\n${run.output}`);
+    const title = variables.TYPED ?? args.join(" ");
+    sandbox.witness(() => `--- ${title}\n${run.output}${readFileSync(this.#serverLog, "utf8")}`);
     return run;
   }
 
