@@ -134,9 +134,9 @@ describe("writing a backup file", () => {
 });
 
 test("a data directory of release 0.1 can be backed up and restored", async () => {
-  const old = join(root, "first-release");
+  const old = join(root, "release-0.1");
   unpackMember("C", old);
-  const file = join(root, "first-release.backup");
+  const file = join(root, "release-0.1.backup");
   expect(await backUpDirectory(file, old, keep)).toMatchObject({ keys: 71, index: 140, term: 4 });
   await restore(file);
   await using node = await startNode({ id: "N", port: 0, dataDir: target });

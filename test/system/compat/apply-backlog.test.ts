@@ -6,7 +6,7 @@ import { renew, send } from "../../support/virtual/locks.ts";
 import type { Machine } from "../../support/virtual/machine.ts";
 import { Waiting } from "../../support/virtual/waiting.ts";
 import { isCaughtUp, World } from "../../support/virtual/world.ts";
-import { firstReleaseMissing, unpackRelease } from "./support/release.ts";
+import { releasesMissing, unpackRelease } from "./support/release.ts";
 
 const COMMANDS_PER_NODE = 30;
 const PUT = encodeOperations({
@@ -18,7 +18,7 @@ const PUT = encodeOperations({
 async function mixedWorld(oldIds: string): Promise<World> {
   const files = ["node/node", "store/key-value-store", "http/handler"];
   const modules = await Promise.all(
-    files.map((file) => import(join(unpackRelease("tenth").folder, `shared/${file}.ts`))),
+    files.map((file) => import(join(unpackRelease("0.10").folder, `shared/${file}.ts`))),
   );
   const patient = { heartbeatMs: 50, electionTimeoutMinMs: 2000, electionTimeoutMaxMs: 3000 };
   const world = new World(["A", "B", "C"], { timings: { B: patient, C: patient } });
@@ -44,7 +44,7 @@ async function load(world: World, machines: readonly Machine[]) {
   return loads;
 }
 
-describe.skipIf(firstReleaseMissing !== null).for([
+describe.skipIf(releasesMissing !== null).for([
   ["both followers", "BC"],
   ["one follower", "B"],
   ["the leader", "A"],

@@ -2,12 +2,12 @@ import { expect } from "vitest";
 import { openCopiesSite } from "../../support/edge/copies-site.ts";
 import { eachAtOnce } from "../../support/edge/counted-groups.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.ts";
+import { PRESENT, releasesMissing, unpackRelease } from "./support/release.ts";
 
-test.skipIf(firstReleaseMissing !== null)(
+test.skipIf(releasesMissing !== null)(
   "members of 0.9 apply an import, and serve it after a rollback",
   async ({ sandbox }) => {
-    const [now, old] = [PRESENT.folder, unpackRelease("ninth").folder];
+    const [now, old] = [PRESENT.folder, unpackRelease("0.9").folder];
     const { ask, deploy } = await openCopiesSite(sandbox);
     await deploy({ folders: [now, now, old, old] });
     await ask("friday/book/2000");
@@ -25,10 +25,10 @@ test.skipIf(firstReleaseMissing !== null)(
   },
 );
 
-test.skipIf(firstReleaseMissing !== null)(
+test.skipIf(releasesMissing !== null)(
   "0.10 and the current release import each other's exports, also in a mixed group",
   async ({ sandbox }) => {
-    const [now, old] = [PRESENT.folder, unpackRelease("tenth").folder];
+    const [now, old] = [PRESENT.folder, unpackRelease("0.10").folder];
     const { ask, deploy } = await openCopiesSite(sandbox);
     await deploy({ folders: [old, old, old, old] });
     await ask("friday/book/20");
@@ -42,11 +42,11 @@ test.skipIf(firstReleaseMissing !== null)(
   },
 );
 
-test.skipIf(firstReleaseMissing !== null)(
+test.skipIf(releasesMissing !== null)(
   "a large object that was snapshotted after few entries has the same state after a rollback to 0.10",
   { timeout: 300_000 },
   async ({ sandbox }) => {
-    const [now, old] = [PRESENT.folder, unpackRelease("tenth").folder];
+    const [now, old] = [PRESENT.folder, unpackRelease("0.10").folder];
     const { ask, deploy } = await openCopiesSite(sandbox);
     const book = (count: number) => eachAtOnce(Array(count).fill("friday/book/1"), 16, ask);
     await deploy({ folders: [old, old, old, old] });

@@ -3,9 +3,9 @@ import { SEED } from "../../support/seed.ts";
 import { describeVerdict, verdictOn } from "../../verification/histories/recorded-history.ts";
 import { runHistoryOn } from "../../verification/histories/run-history.ts";
 import { releasesHarness } from "./support/history-harness.ts";
-import { firstReleaseMissing } from "./support/release.ts";
+import { releasesMissing } from "./support/release.ts";
 
-test.skipIf(firstReleaseMissing !== null)(
+test.skipIf(releasesMissing !== null)(
   "a cluster of mixed releases stays linearizable while its nodes are replaced",
   async () => {
     const { history, failure, transcript } = await runHistoryOn(releasesHarness, SEED, "releases");

@@ -7,12 +7,12 @@ import { defineStateMachine, RaftNode } from "../../../exports/node.ts";
 import { simulate } from "../../../exports/sim.ts";
 import { KeyValueStore } from "../../../exports/store.ts";
 import { Bench } from "./interfaces/bench.ts";
-import * as fifth from "./interfaces/fifth-release.ts";
-import * as first from "./interfaces/first-release.ts";
-import * as fourth from "./interfaces/fourth-release.ts";
-import * as second from "./interfaces/second-release.ts";
-import * as sixth from "./interfaces/sixth-release.ts";
-import * as third from "./interfaces/third-release.ts";
+import * as v0_1 from "./interfaces/release-0.1.ts";
+import * as v0_2 from "./interfaces/release-0.2.ts";
+import * as v0_3 from "./interfaces/release-0.3.ts";
+import * as v0_4 from "./interfaces/release-0.4.ts";
+import * as v0_5 from "./interfaces/release-0.5.ts";
+import * as v0_6 from "./interfaces/release-0.6.ts";
 
 /**
  * These tests run implementations of each release's interfaces, which `npm run check` compiles against the current types.
@@ -21,7 +21,7 @@ import * as third from "./interfaces/third-release.ts";
 
 const IDS = ["A", "B", "C"];
 
-type Written = Pick<typeof first, "nodeOptions" | "storeReader" | "handlerOptions" | "nodeApi" | "send">;
+type Written = Pick<typeof v0_1, "nodeOptions" | "storeReader" | "handlerOptions" | "nodeApi" | "send">;
 
 async function cluster(written: Written, create: () => StateMachine) {
   const bench = new Bench();
@@ -50,13 +50,13 @@ async function cluster(written: Written, create: () => StateMachine) {
 }
 
 describe.each([
-  ["6143ac1", first],
-  ["6b8edf9", second],
-  ["b6b6f25", third],
-  ["c6d1566b", fourth],
-  ["cdc629a4", fifth],
-  ["b603a5b0, ce0712b0, ad2534f6, 11843636 or 9ba31c63", sixth],
-])("interfaces implemented as commit %s defined them", (_commit, written) => {
+  ["0.1", v0_1],
+  ["0.2", v0_2],
+  ["0.3", v0_3],
+  ["0.4", v0_4],
+  ["0.5", v0_5],
+  ["0.6 to 0.10", v0_6],
+])("interfaces implemented as %s defined them", (_release, written) => {
   test("custom implementations of an earlier release's interfaces still serve keys, application routes and peer RPCs", async () => {
     const { bench, client, ask, stop } = await cluster(written, () => new KeyValueStore());
     expect(await bench.settle(client.put("a/b", "1", { cas: 0 }))).toMatchObject({ ok: true });
@@ -103,13 +103,13 @@ describe.each([
   });
 });
 
-test("a schema implemented as commit cdc629a4 defined it still checks a command's argument", async () => {
+test("a schema implemented as release 0.5 defined it still checks a command's argument", async () => {
   const { create } = defineObject({
     initial: () => ({ sum: 0 }),
-    schemas: { add: fifth.numberSchema },
+    schemas: { add: v0_5.numberSchema },
     commands: { add: (state, amount: number) => (state.sum += amount) },
   });
-  const { bench, client, stop } = await cluster(fifth, create);
+  const { bench, client, stop } = await cluster(v0_5, create);
   expect(await bench.settle(client.command("add 2"))).toMatchObject({ result: 2 });
   await expect(bench.settle(client.command('add "2"'))).rejects.toMatchObject({ code: "bad-argument" });
   await stop();

@@ -11,13 +11,13 @@ import { folderOf } from "./support/released-data.ts";
 
 /** The release that writes each format's fixture. */
 const WRITERS: Record<ObjectFormat, ReleaseName> = {
-  8: "fourth",
-  "8-cdc629a4": "fifth",
-  "8-b603a5b0": "sixth",
-  "8-ce0712b0": "seventh",
-  "8-ad2534f6": "eighth",
-  "8-11843636": "ninth",
-  "8-9ba31c63": "tenth",
+  8: "0.4",
+  "8-0.5": "0.5",
+  "8-0.6": "0.6",
+  "8-0.7": "0.7",
+  "8-0.8": "0.8",
+  "8-0.9": "0.9",
+  "8-0.10": "0.10",
 };
 
 /**

@@ -2,13 +2,11 @@ import { expect } from "vitest";
 import { createClient } from "../../../ec2-node/client/client.ts";
 import { runRaftLite } from "../../support/process/command-line.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { firstReleaseMissing, unpackRelease } from "./support/release.ts";
+import { releasesMissing, unpackRelease } from "./support/release.ts";
 import { mixedCluster } from "./support/released-nodes.ts";
 
-test
-  .skipIf(firstReleaseMissing !== null)
-  .for(["first", "second", "third", "fourth", "fifth", "sixth"] as const)(
-  "a node of the %s release ignores ?sent-key",
+test.skipIf(releasesMissing !== null).for(["0.1", "0.2", "0.3", "0.4", "0.5", "0.6"] as const)(
+  "a node of release %s ignores ?sent-key",
   async (name, { sandbox }) => {
     const cluster = await mixedCluster(sandbox, [unpackRelease(name)]);
     cluster.start();

@@ -65,8 +65,8 @@ test("RAFT_CHAOS=0 disables fault injection, and `chaos` prints the wrangler com
 test("`npx wrangler dev` opens the state that release 0.9 left, and serves a write on three nodes", async ({
   sandbox,
 }) => {
-  // The folder .wrangler/state of commit 11843636 with its own wrangler, after writing old=9 to the cluster and to a group.
-  const fixture = new URL("../compat/released-data/wrangler-state-11843636.tar.br", import.meta.url);
+  // The folder .wrangler/state of release 0.9 with its own wrangler, after writing old=9 to the cluster and to a group.
+  const fixture = new URL("../compat/released-data/wrangler-state-0.9.tar.br", import.meta.url);
   const state = sandbox.folder("state");
   execFileSync("tar", ["-x", "-C", state], { input: brotliDecompressSync(readFileSync(fixture)) });
   const [port] = await sandbox.ports(1);

@@ -10,7 +10,7 @@ import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { untilVoters } from "../../support/process/voters.ts";
 import { until } from "../../support/until.ts";
-import { firstReleaseMissing, unpackRelease } from "../compat/support/release.ts";
+import { releasesMissing, unpackRelease } from "../compat/support/release.ts";
 import { storedBackup } from "../compat/support/released-data.ts";
 
 const PROGRAM = `"${PINNED_NODE}" "${join(CHECKOUT, "bin/raft-lite.js")}"`;
@@ -107,11 +107,11 @@ test("a restored node starts with a --peers list that names only itself", async 
   await untilVoters(`http://127.0.0.1:${port}`, ["A"]);
 });
 
-test.skipIf(firstReleaseMissing !== null)(
+test.skipIf(releasesMissing !== null)(
   "a node restored by release 0.2 refuses to start if `--peers` lists nodes that are not members yet",
   async ({ sandbox }) => {
     writeFileSync(join(sandbox.directory, "file"), storedBackup());
-    const bin = join(unpackRelease("second").folder, "bin/raft-lite.js");
+    const bin = join(unpackRelease("0.2").folder, "bin/raft-lite.js");
     await ends(sandbox, `"${PINNED_NODE}" "${bin}" restore file --id A --data-dir A`);
     const [own, other] = await sandbox.ports(2);
     const line = `raft-lite node --id A --data-dir A --host 127.0.0.1 --port ${own} --peers 127.0.0.1:${other}`;

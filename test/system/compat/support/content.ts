@@ -1,6 +1,6 @@
 /**
- * The stored versions that releases have written: 2 by commit 6143ac1; 3 and 4 by 6b8edf9; 5 to 7 by b6b6f25; 7 also by
- * c6d1566b, cdc629a4, b603a5b0, ce0712b0, ad2534f6, 11843636 and 9ba31c63. The last five write 9 once a key has had an expiry.
+ * The stored versions that releases have written: 2 by 0.1, 3 and 4 by 0.2, 5 to 7 by 0.3, and 7 by every later release. From 0.6 on,
+ * a release writes 9 once a key has had an expiry. A suffix names the release, unless it was the first to write that version.
  */
 export const FORMATS = [
   2,
@@ -9,31 +9,23 @@ export const FORMATS = [
   5,
   6,
   7,
-  "7-c6d1566b",
-  "7-cdc629a4",
-  "7-b603a5b0",
-  "7-ce0712b0",
-  "7-ad2534f6",
-  "7-11843636",
-  "7-9ba31c63",
+  "7-0.4",
+  "7-0.5",
+  "7-0.6",
+  "7-0.7",
+  "7-0.8",
+  "7-0.9",
+  "7-0.10",
   9,
-  "9-ce0712b0",
-  "9-ad2534f6",
-  "9-11843636",
-  "9-9ba31c63",
+  "9-0.7",
+  "9-0.8",
+  "9-0.9",
+  "9-0.10",
 ] as const;
 export type Format = (typeof FORMATS)[number];
 
-/** Only `defineObject` uses format 8, so these fixtures hold no key-value store. Commit c6d1566b wrote the first. */
-export const OBJECT_FORMATS = [
-  8,
-  "8-cdc629a4",
-  "8-b603a5b0",
-  "8-ce0712b0",
-  "8-ad2534f6",
-  "8-11843636",
-  "8-9ba31c63",
-] as const;
+/** Only `defineObject` uses format 8, so these fixtures hold no key-value store. Release 0.4 wrote the oldest. */
+export const OBJECT_FORMATS = [8, "8-0.5", "8-0.6", "8-0.7", "8-0.8", "8-0.9", "8-0.10"] as const;
 export type ObjectFormat = (typeof OBJECT_FORMATS)[number];
 
 /** The earliest moment in the fixtures of format 9. It lies in the year 2200, so that no key expires during a test. */
@@ -56,18 +48,18 @@ export function fixtureTags(format: Format | ObjectFormat): string[] {
 export const BACKUP_FORMATS: readonly Format[] = [
   4,
   7,
-  "7-c6d1566b",
-  "7-cdc629a4",
-  "7-b603a5b0",
-  "7-ce0712b0",
-  "7-ad2534f6",
-  "7-11843636",
-  "7-9ba31c63",
+  "7-0.4",
+  "7-0.5",
+  "7-0.6",
+  "7-0.7",
+  "7-0.8",
+  "7-0.9",
+  "7-0.10",
   9,
-  "9-ce0712b0",
-  "9-ad2534f6",
-  "9-11843636",
-  "9-9ba31c63",
+  "9-0.7",
+  "9-0.8",
+  "9-0.9",
+  "9-0.10",
 ];
 
 /**

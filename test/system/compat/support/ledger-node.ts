@@ -3,7 +3,7 @@ import type { StateMachine } from "../../../../exports/node.ts";
 import { startNode } from "../../../../exports/node-host.ts";
 import { ledger } from "./ledger.ts";
 
-/** A process with a ledger, for ledger-nodes.ts. With the program `released` it runs on b6b6f25 too. */
+/** A process with a ledger, for ledger-nodes.ts. With the program `released` it runs on 0.3 too. */
 
 const text = { type: "string" } as const;
 const { values } = parseArgs({

@@ -6,7 +6,7 @@ export interface LedgerState {
   readonly memos: string[];
 }
 
-/** The program whose groups b6b6f25 has stored. It runs on that release too. Changing it needs new fixtures. */
+/** The program whose groups 0.3 has stored. It runs on that release too. Changing it needs new fixtures. */
 export const ledger = defineStateMachine({
   initial: (): LedgerState => ({ entries: new Map(), memos: [] }),
   commands: {

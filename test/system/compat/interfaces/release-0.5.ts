@@ -1,10 +1,10 @@
 import type { ArgumentSchema } from "../../../../exports/main.ts";
-import * as fourth from "./fourth-release.ts";
+import * as v0_4 from "./release-0.4.ts";
 
-/** The same as fourth-release.ts for commit cdc629a4, which added one interface to implement. Fix the package, not this file. */
+/** The same as release-0.4.ts for release 0.5, which added one interface to implement. Fix the package, not this file. */
 
 export const { send, storeReader, clients, definition, stateMachine, nodeOptions, handlerOptions, nodeApi } =
-  fourth;
+  v0_4;
 
 export const numberSchema = {
   "~standard": {

@@ -17,7 +17,7 @@ import { SqliteStorage } from "../../../../exports/storage.ts";
 import type { Bench } from "./bench.ts";
 
 /**
- * Every interface that users implement, with exactly the members that commit 6143ac1 defined. When this file no longer compiles
+ * Every interface that users implement, with exactly the members that release 0.1 defined. When this file no longer compiles
  * or runs, users' programs do not either: fix the package, not this file.
  */
 

@@ -1,18 +1,18 @@
 import type { HandlerOptions } from "../../../../exports/http.ts";
 import type { NodeOptions, StateMachine } from "../../../../exports/node.ts";
 import type { Bench } from "./bench.ts";
-import type { Sum } from "./first-release.ts";
-import * as second from "./second-release.ts";
+import type { Sum } from "./release-0.1.ts";
+import * as v0_2 from "./release-0.2.ts";
 
-/** The same as second-release.ts for commit b6b6f25: with the members that it added. Fix the package, not this file. */
+/** The same as release-0.2.ts for release 0.3: with the members that it added. Fix the package, not this file. */
 
-export const { send, nodeApi, storeReader, clients } = second;
+export const { send, nodeApi, storeReader, clients } = v0_2;
 
-export const definition = { ...second.definition, reads: { sum: (state: { sum: number }) => state.sum } };
+export const definition = { ...v0_2.definition, reads: { sum: (state: { sum: number }) => state.sum } };
 
 export function stateMachine(): Sum {
   return {
-    ...second.stateMachine(),
+    ...v0_2.stateMachine(),
     erase(_storage, _index) {
       this.sum = 0;
     },
@@ -27,7 +27,7 @@ export function nodeOptions(
   peers: readonly string[],
   machine: StateMachine,
 ): NodeOptions {
-  const options = second.nodeOptions(bench, id, peers, machine);
+  const options = v0_2.nodeOptions(bench, id, peers, machine);
   const { host } = options;
   return {
     ...options,
@@ -49,7 +49,7 @@ export function nodeOptions(
 }
 
 export function handlerOptions(bench: Bench): HandlerOptions {
-  const options = second.handlerOptions(bench);
+  const options = v0_2.handlerOptions(bench);
   // This release made `wholeRequest` optional.
   const { wholeRequest: _, ...host } = options.host!;
   return { ...options, host };

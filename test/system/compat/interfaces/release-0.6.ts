@@ -1,10 +1,10 @@
 import type { NodeOptions, StateMachine } from "../../../../exports/node.ts";
 import type { Bench } from "./bench.ts";
-import * as fifth from "./fifth-release.ts";
+import * as v0_5 from "./release-0.5.ts";
 
-/** The same as fifth-release.ts for commit b603a5b0: with the member that it added. Fix the package, not this file. */
+/** The same as release-0.5.ts for release 0.6: with the member that it added. Fix the package, not this file. */
 
-export const { send, storeReader, clients, definition, stateMachine, handlerOptions, nodeApi } = fifth;
+export const { send, storeReader, clients, definition, stateMachine, handlerOptions, nodeApi } = v0_5;
 
 export function nodeOptions(
   bench: Bench,
@@ -12,7 +12,7 @@ export function nodeOptions(
   peers: readonly string[],
   machine: StateMachine,
 ): NodeOptions {
-  const options = fifth.nodeOptions(bench, id, peers, machine);
+  const options = v0_5.nodeOptions(bench, id, peers, machine);
   const { host } = options;
   return {
     ...options,

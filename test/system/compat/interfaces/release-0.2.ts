@@ -2,22 +2,22 @@ import type { HandlerOptions, HttpHost, StoreReader } from "../../../../exports/
 import type { NodeApi, NodeOptions, StateMachine } from "../../../../exports/node.ts";
 import type { Clients, Operation } from "../../../../exports/sim.ts";
 import type { Bench } from "./bench.ts";
-import type { Sum } from "./first-release.ts";
-import * as first from "./first-release.ts";
+import type { Sum } from "./release-0.1.ts";
+import * as v0_1 from "./release-0.1.ts";
 
-/** The same as first-release.ts for commit 6b8edf9: with the members that it added. Fix the package, not this file. */
+/** The same as release-0.1.ts for release 0.2: with the members that it added. Fix the package, not this file. */
 
-export const send = first.send;
+export const send = v0_1.send;
 
 export const definition = {
-  ...first.definition,
+  ...v0_1.definition,
   encode: (state: { sum: number }) => new TextEncoder().encode(String(state.sum)),
   decode: (bytes: Uint8Array) => ({ sum: Number(new TextDecoder().decode(bytes)) }),
 };
 
 export function stateMachine(): Sum {
   return {
-    ...first.stateMachine(),
+    ...v0_1.stateMachine(),
     volatile: true,
     version: 1,
     since: (_schema, _bytes) => 1,
@@ -45,7 +45,7 @@ export function nodeOptions(
   peers: readonly string[],
   machine: StateMachine,
 ): NodeOptions {
-  const options = first.nodeOptions(bench, id, peers, machine);
+  const options = v0_1.nodeOptions(bench, id, peers, machine);
   return {
     ...options,
     announcedAddress: () => bench.addressOf(id),
@@ -56,7 +56,7 @@ export function nodeOptions(
 }
 
 const httpHost: HttpHost = {
-  ...first.httpHost,
+  ...v0_1.httpHost,
   wholeRequest: (request) => request as Request,
   isFromProgram: (_request) => true,
   withHeaders: (reply, _headers) => reply,
@@ -66,7 +66,7 @@ const httpHost: HttpHost = {
 
 export function handlerOptions(bench: Bench): HandlerOptions {
   return {
-    ...first.handlerOptions(bench),
+    ...v0_1.handlerOptions(bench),
     host: httpHost,
     checkPeer: (_request) => undefined,
     onForbidden: (_token, _message) => undefined,
@@ -77,7 +77,7 @@ export function handlerOptions(bench: Bench): HandlerOptions {
 
 export function nodeApi(given: NodeApi): NodeApi {
   const node = given as Required<NodeApi>;
-  const older = first.nodeApi(node);
+  const older = v0_1.nodeApi(node);
   return {
     ...older,
     firstIndex: node.firstIndex,
@@ -104,7 +104,7 @@ export function nodeApi(given: NodeApi): NodeApi {
 export function storeReader(given: StoreReader): StoreReader {
   const store = given as Required<StoreReader>;
   return {
-    ...first.storeReader(store),
+    ...v0_1.storeReader(store),
     get lastChange() {
       return store.lastChange;
     },
@@ -125,5 +125,5 @@ export function storeReader(given: StoreReader): StoreReader {
 }
 
 export function clients(): Clients<Sum, Operation<Sum>> {
-  return { ...first.clients(), begin: (_stage) => undefined };
+  return { ...v0_1.clients(), begin: (_stage) => undefined };
 }

@@ -1,16 +1,16 @@
 import type { HandlerOptions } from "../../../../exports/http.ts";
 import type { NodeApi, NodeOptions, StateMachine } from "../../../../exports/node.ts";
 import type { Bench } from "./bench.ts";
-import type { Sum } from "./first-release.ts";
-import * as third from "./third-release.ts";
+import type { Sum } from "./release-0.1.ts";
+import * as v0_3 from "./release-0.3.ts";
 
-/** The same as third-release.ts for commit c6d1566b: with the members that it added. Fix the package, not this file. */
+/** The same as release-0.3.ts for release 0.4: with the members that it added. Fix the package, not this file. */
 
-export const { send, storeReader, clients, definition } = third;
+export const { send, storeReader, clients, definition } = v0_3;
 
 export function stateMachine(): Sum {
   // This release renamed `beginAnew`.
-  const { beginAnew: _, ...older } = third.stateMachine();
+  const { beginAnew: _, ...older } = v0_3.stateMachine();
   return {
     ...older,
     knownLevel: 6,
@@ -26,7 +26,7 @@ export function nodeOptions(
   peers: readonly string[],
   machine: StateMachine,
 ): NodeOptions {
-  const options = third.nodeOptions(bench, id, peers, machine);
+  const options = v0_3.nodeOptions(bench, id, peers, machine);
   const { host } = options;
   return {
     ...options,
@@ -39,14 +39,14 @@ export function nodeOptions(
 }
 
 export function handlerOptions(bench: Bench): HandlerOptions {
-  const options = third.handlerOptions(bench);
+  const options = v0_3.handlerOptions(bench);
   return { ...options, host: { ...options.host!, defer: (task) => queueMicrotask(task) } };
 }
 
 export function nodeApi(given: NodeApi): NodeApi {
   const node = given as Required<NodeApi>;
   // This release renamed `picture`.
-  const { picture: _, ...older } = third.nodeApi(node);
+  const { picture: _, ...older } = v0_3.nodeApi(node);
   return {
     ...older,
     get acceptsCalls() {
