@@ -55,7 +55,7 @@ describe.each([
   ["0.3", v0_3],
   ["0.4", v0_4],
   ["0.5", v0_5],
-  ["0.6 to 0.10", v0_6],
+  ["0.6 to 0.11", v0_6],
 ])("interfaces implemented as %s defined them", (_release, written) => {
   test("custom implementations of an earlier release's interfaces still serve keys, application routes and peer RPCs", async () => {
     const { bench, client, ask, stop } = await cluster(written, () => new KeyValueStore());

@@ -18,6 +18,7 @@ const WRITERS: Record<ObjectFormat, ReleaseName> = {
   "8-0.8": "0.8",
   "8-0.9": "0.9",
   "8-0.10": "0.10",
+  "8-0.11": "0.11",
 };
 
 /**
