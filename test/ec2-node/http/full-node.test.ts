@@ -42,6 +42,21 @@ test.for(["", "te: trailers\r\n"])(
   },
 );
 
+test("a refused body may arrive slowly, and its connection serves the next request", {
+  tags: "long",
+}, async ({ sandbox }) => {
+  const { fill, connect } = await loneNode(sandbox);
+  await fill();
+  const [refused, tooLarge] = [connect(), connect()];
+  refused.send(head(), BODY.slice(0, 10));
+  await refused.receive(/HTTP\/1\.1 429/);
+  // A body that is too large is still cut off after a few seconds. The refused one has then waited longer.
+  tooLarge.send(head().replace(`${BODY.length}`, "1000000000"), "x");
+  expect(await tooLarge.end()).toMatch(/^HTTP\/1\.1 413 /);
+  refused.send(BODY.slice(10), "GET /livez HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n");
+  await refused.receive(/HTTP\/1\.1 200/);
+});
+
 test("stalled uploads take no room, and are refused once the node is full", { tags: "long" }, async ({
   sandbox,
 }) => {
