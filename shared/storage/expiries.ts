@@ -29,8 +29,8 @@ export interface Expiries {
   readonly nextAt: number | null;
   /** Counts key changes. The leader uses it to estimate the write rate. */
   readonly changes: number;
-  /** Estimates how many keys a command will change or read, if each prefix has `keysPerPrefix`. Never throws. */
-  changesIn(command: Pick<Payload, "schema" | "bytes">, keysPerPrefix: number): number;
+  /** Estimates how many keys a command will change or read. A prefix counts as at most `maxPerPrefix` keys. Never throws. */
+  changesIn(command: Pick<Payload, "schema" | "bytes">, maxPerPrefix: number): number;
   /**
    * Returns a command that deletes the first batch of keys that expire at or before `wallTime`, or null if it found none.
    * After null, the node retries in a later turn if `nextAt` is still in the past.

@@ -9,8 +9,8 @@ import { DEFAULT_BACKLOG_LIMITS } from "../defaults.ts";
 const RECENT_MS = 250;
 /** The bound grows at most this much, because the next changes may cost far more than the recent ones. */
 const MAX_GROWTH = 16;
-/** The size of a prefix is unknown until the command is applied. This guess lets a leader append 8 such commands at once. */
-export const KEYS_PER_PREFIX = 512;
+/** The keys under a prefix are counted up to this number, which lets a leader append 8 commands on large prefixes at once. */
+export const MAX_KEYS_PER_PREFIX = 512;
 
 /**
  * Measures the commands that a leader has appended but not yet applied. Reads and renewals wait for all committed entries, so

@@ -156,12 +156,18 @@ export class StagedChanges {
     return this.#lookups;
   }
 
+  /** The most keys that one entry's prefix deletions remove one by one. */
+  get maxDeletedKeys(): number {
+    const { deletions, limits } = this.#parts;
+    return deletions.areSupported ? limits.deletedKeys : limits.deletedKeysForOlder;
+  }
+
   /**
    * Deletes all keys that begin with `prefix`. Returns whether there was any. Up to a limit they are deleted one by one. If
    * there are more, a range tombstone deletes the rest.
    */
   deleteUnder(revision: number, prefix: string): boolean {
-    const { cache, deletions, limits } = this.#parts;
+    const { cache, deletions } = this.#parts;
     if (this.#emptied.hasPrefixOf(prefix)) return this.#deletePuts(revision, prefix);
     this.#emptied.set(prefix, prefix);
     const known = this.lookupsFor(revision)?.get(prefix);
@@ -178,7 +184,7 @@ export class StagedChanges {
     // Delete keys one by one up to the entry's limit, and the rest with a range tombstone. At least one key is always
     // deleted individually: a query for the last change under `a/` sees that key's tombstone, but not a range tombstone for
     // `a/b/`.
-    const left = this.#left ?? (deletions.areSupported ? limits.deletedKeys : limits.deletedKeysForOlder);
+    const left = this.#left ?? this.maxDeletedKeys;
     const found = this.#findUnder(prefix, left + 1);
     const areMore = found.length > left;
     if (areMore) {

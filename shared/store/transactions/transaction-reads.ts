@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { TransactionStep } from "../commands/transaction.ts";
-import { isOfPrefix, isPut, isRead } from "../commands/transaction.ts";
+import { isOfPrefix, isPut, isRead, MAX_READ_BYTES, MAX_READ_ROWS } from "../commands/transaction.ts";
 import type { KeySpace } from "../key-space/key-space.ts";
 import { valueEntry } from "../keys/key-extra.ts";
 import type { KeyState, KeyValue } from "../keys/key-state.ts";
@@ -10,9 +10,6 @@ import type { KeyRecord } from "../memory/key-record.ts";
 import { sumOfValue } from "../memory/key-record.ts";
 import { hasValue } from "../tables/entry-values.ts";
 
-/** The limits of what one transaction reads. It is executed in one turn of the event loop, so it must be short. */
-const MAX_ROWS = 4096;
-const MAX_BYTES = 4 << 20;
 /**
  * Each page of a `get-tree` scan counts as at least this many rows of work, for deciding when to yield. A page may read about
  * this many rows even if all are deleted and it returns no key.
@@ -104,7 +101,7 @@ export class TransactionReads {
       const state = staged.present(key);
       if (state === null) continue;
       bytes += state.valueLength;
-      if (bytes > 2 * MAX_BYTES) return;
+      if (bytes > 2 * MAX_READ_BYTES) return;
       this.#values.set(placeOf(state), this.value(state));
       if (values.needsPause()) yield;
     }
@@ -132,7 +129,7 @@ export class TransactionReads {
 
   #reserve({ valueLength }: KeyState): boolean {
     this.#bytes += valueLength;
-    return ++this.#rows <= MAX_ROWS && this.#bytes <= MAX_BYTES;
+    return ++this.#rows <= MAX_READ_ROWS && this.#bytes <= MAX_READ_BYTES;
   }
 
   /** Throws `transaction-too-large` 413 if there was too much to read. */
@@ -170,8 +167,8 @@ export class TransactionReads {
 
 /** Throws `transaction-too-large` 413 if `rows` or `bytes` exceeds a transaction's read limit. */
 export function checkSize(rows: number, bytes: number): void {
-  if (rows <= MAX_ROWS && bytes <= MAX_BYTES) return;
-  const message = `the result is too large: a transaction may read ${MAX_ROWS} keys and ${MAX_BYTES >> 20} MiB; GET /v1/kv/PREFIX?recurse has no limit`;
+  if (rows <= MAX_READ_ROWS && bytes <= MAX_READ_BYTES) return;
+  const message = `the result is too large: a transaction may read ${MAX_READ_ROWS} keys and ${MAX_READ_BYTES >> 20} MiB; GET /v1/kv/PREFIX?recurse has no limit`;
   throw new RaftLiteError("transaction-too-large", message, { status: 413 });
 }
 

@@ -20,11 +20,11 @@ const batch = (count: number, value = new Uint8Array(1)): Command => ({
     operations: keys(count).map((key) => ({ type: "put", key, value, flags: 0, cas: null })),
   }),
 });
-const deletes = (count: number): Command => ({
+const deletes = (...prefixes: string[]): Command => ({
   schema: OPERATIONS_SCHEMA,
   bytes: encodeOperations({
     atomic: false,
-    operations: keys(count).map((key) => ({ type: "delete", key, recurse: true, cas: null })),
+    operations: prefixes.map((key) => ({ type: "delete", key, recurse: true, cas: null })),
   }),
 });
 const submit = (at: Machine, { schema, bytes }: Command, count: number, options: RequestOptions = PATIENT) =>
@@ -64,14 +64,16 @@ describe.for(["leader", "follower"])("commands through the %s", (role) => {
   test.for([
     ["batches", batch(50), 5, 1e6],
     ["transactions", transaction(...keys(50).map((key) => step("set", key))), 5, 1e6],
-    ["prefix deletes", deletes(1), 50, 1e6],
-    ["batches with prefix deletes", deletes(2), 50, 1e6],
+    ["prefix deletes", deletes("k"), 50, 1e6],
+    ["batches with prefix deletes", deletes("k", "k1"), 50, 1e6],
     ["prefix reads", transaction(step("set", "a"), step("get-tree", "k")), 50, 1e6],
     ["large values", batch(1, new Uint8Array(5000)), 1e6, 8000],
   ] as const)(
     "%s enter the log no faster than they are applied, in order",
     async ([, command, changes, bytes]) => {
       const world = await slowCluster(changes, bytes);
+      await drain(world, submit(world.leader, batch(600), 1));
+      await world.run(2000);
       const { most, indexes } = await drain(
         world,
         submit(role === "leader" ? world.leader : world.followers[0]!, command, 30),
@@ -80,6 +82,17 @@ describe.for(["leader", "follower"])("commands through the %s", (role) => {
       expect(indexes).toEqual(indexes.map((_, at) => indexes[0]! + at));
     },
   );
+
+  test.for([
+    ["deletes", (key: string) => deletes(key, `${key}/`)],
+    ["reads", (key: string) => transaction(step("set", key), step("get-tree", key))],
+  ] as const)("%s of small prefixes enter the log together", async ([, commandFor]) => {
+    const world = await slowCluster(2000, 1e6);
+    await drain(world, submit(world.leader, batch(30), 1));
+    const machine = role === "leader" ? world.leader : world.followers[0]!;
+    const commands = keys(30).flatMap((key) => submit(machine, commandFor(key), 1));
+    expect((await drain(world, commands)).most).toBe(30);
+  });
 });
 
 test.for([0, 1])("a flood at one node does not starve another (at the follower: %i)", async (atFollower) => {

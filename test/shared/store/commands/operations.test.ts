@@ -9,11 +9,7 @@ import type {
   TextPut,
 } from "../../../../shared/store/commands/operations.ts";
 import { encodeOperations } from "../../../../shared/store/commands/operations.ts";
-import {
-  decodeOperations,
-  keysInOperations,
-  PlacedOperations,
-} from "../../../../shared/store/commands/placed-operations.ts";
+import { decodeOperations, PlacedOperations } from "../../../../shared/store/commands/placed-operations.ts";
 import { del, put, utf8 } from "../support.ts";
 
 const index = fc.maxSafeNat();
@@ -255,10 +251,4 @@ describe("validation before encoding", () => {
       expect(refusalOf(() => encodeOperations({ atomic: false, operations })).code).toBe("bad-operation");
     }
   });
-});
-
-test.for([1, 2, 511, 512, 2000])("each of %i prefixes in a batch counts as many keys", (count) => {
-  const prefix = { type: "delete", key: "k", recurse: true, cas: null } as const;
-  const bytes = encodeOperations({ atomic: false, operations: Array(count).fill(prefix) });
-  expect(keysInOperations(bytes, 512)).toBe(512 * count);
 });
