@@ -15,8 +15,8 @@ export interface Persistence {
   copy(): DescribedCopy | null;
   /** Called for each entry, before the state machine applies it. */
   recordApplied?(entry: LogEntry): void;
-  /** Called after `recordApplied` if that entry is the last committed one. */
-  recordCaughtUp?(): void;
+  /** Whether `snapshotAfterEntries` entries were applied since the last snapshot, and `request` would replace it. */
+  readonly hasLongReplay?: boolean;
 
   // ---- a state in tables, which the state machine flushes together with the applied index ----
 
