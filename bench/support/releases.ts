@@ -39,7 +39,7 @@ function install(source: string, parent: string): { project: string; folder: str
   return { project, folder: installPackage(source, project).folder };
 }
 
-function commitOf(name: string): string | null {
+export function commitOf(name: string): string | null {
   return git("rev-parse", "--verify", "--quiet", "--end-of-options", `${name}^{commit}`);
 }
 

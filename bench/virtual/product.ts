@@ -1,0 +1,52 @@
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+
+const FILES = [
+  "ec2-node/defaults.ts",
+  "ec2-node/http/fast-path-connection.ts",
+  "ec2-node/http/http-host.ts",
+  "ec2-node/http/unread-answers.ts",
+  "shared/client/caller.ts",
+  "shared/client/client.ts",
+  "shared/http/handler.ts",
+  "shared/node/defaults.ts",
+  "shared/node/node.ts",
+  "shared/programs/define-state-machine.ts",
+  "shared/programs/objects/define-object.ts",
+  "shared/recording/recorder.ts",
+  "shared/release.ts",
+  "shared/storage/sqlite.ts",
+  "shared/store/key-value-store.ts",
+  "worker/groups/create-raft-groups.ts",
+];
+
+/** The exports of `FILES` in one version of Raft Lite. Releases since 0.10 have all that the benchmarks use. */
+export type Product = typeof import("../../ec2-node/defaults.ts") &
+  typeof import("../../ec2-node/http/fast-path-connection.ts") &
+  typeof import("../../ec2-node/http/http-host.ts") &
+  typeof import("../../ec2-node/http/unread-answers.ts") &
+  typeof import("../../shared/client/caller.ts") &
+  typeof import("../../shared/client/client.ts") &
+  typeof import("../../shared/http/handler.ts") &
+  typeof import("../../shared/node/defaults.ts") &
+  typeof import("../../shared/node/node.ts") &
+  typeof import("../../shared/programs/define-state-machine.ts") &
+  typeof import("../../shared/programs/objects/define-object.ts") &
+  typeof import("../../shared/recording/recorder.ts") &
+  typeof import("../../shared/release.ts") &
+  typeof import("../../shared/storage/sqlite.ts") &
+  typeof import("../../shared/store/key-value-store.ts") & {
+    /** Declared by hand, because the real declaration needs the types of the Workers runtime. */
+    createRaftGroups(
+      base: object,
+      options: { readonly env: object; readonly machine: object },
+    ): { readonly Member: MemberClass; getByName(name: string): unknown };
+  };
+
+export type MemberClass = new (state: object, env: object) => object;
+
+/** Loads the sources below `root`. */
+export async function loadProduct(root: string): Promise<Product> {
+  const modules = await Promise.all(FILES.map((file) => import(pathToFileURL(join(root, file)).href)));
+  return Object.assign({}, ...modules);
+}

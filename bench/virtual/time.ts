@@ -1,0 +1,86 @@
+import { Scheduler } from "../../sim/cluster/scheduler.ts";
+import { Random } from "../../sim/random.ts";
+
+/**
+ * Virtual time for a whole process. Importing this file replaces the global timers, clocks and sources of randomness, so
+ * import it before the code that is measured.
+ */
+
+/** The approximate duration of a turn of the event loop. Running code takes no virtual time. */
+export const TURN_MS = 0.02;
+const EPOCH = 1_700_000_000_000;
+const MAX_RUN_MS = 3_600_000;
+
+let scheduler = new Scheduler();
+let random = new Random(1, "hosts");
+
+class VirtualTimeout {
+  isCancelled = false;
+
+  unref(): this {
+    return this;
+  }
+}
+
+export function now(): number {
+  return scheduler.now;
+}
+
+export function after(delayMs: number, task: () => void): void {
+  scheduler.after(delayMs, task);
+}
+
+export function at(time: number, task: () => void): void {
+  scheduler.at(time, task);
+}
+
+export function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => scheduler.after(ms, resolve));
+}
+
+export function random32(): number {
+  return random.uint32();
+}
+
+/** Drops all pending timers and restarts the clock and the random numbers, so that no run depends on an earlier one. */
+export function resetTime(): void {
+  scheduler = new Scheduler();
+  random = new Random(1, "hosts");
+}
+
+/** Lets virtual time pass until `work` has settled. */
+export async function run<Result>(work: Promise<Result>): Promise<Result> {
+  let isSettled = false;
+  void Promise.allSettled([work]).then(() => {
+    isSettled = true;
+  });
+  await new Promise(setImmediate);
+  const end = scheduler.now + MAX_RUN_MS;
+  while (!isSettled) {
+    if (scheduler.now > end || !(await scheduler.step())) throw new Error("the cluster is not responding");
+  }
+  return await work;
+}
+
+Object.assign(globalThis, {
+  setTimeout(task: () => void, delayMs = 0): VirtualTimeout {
+    const timeout = new VirtualTimeout();
+    after(Math.max(TURN_MS, delayMs), () => timeout.isCancelled || task());
+    return timeout;
+  },
+  clearTimeout(timeout: unknown): void {
+    if (timeout instanceof VirtualTimeout) timeout.isCancelled = true;
+  },
+});
+Object.assign(performance, { now, eventLoopUtilization: undefined });
+Date.now = () => Math.floor(EPOCH + now());
+Math.random = () => random32() / 2 ** 32;
+Object.assign(crypto, {
+  getRandomValues<View extends ArrayBufferView>(view: View): View {
+    const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
+    for (let index = 0; index < bytes.length; index++) bytes[index] = random32();
+    return view;
+  },
+  randomUUID: () =>
+    "xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx".replaceAll("x", () => (random32() % 16).toString(16)),
+});
