@@ -49,6 +49,7 @@ jobs:
           - { os: ubuntu-24.04, node: 20, run: npm test }
           - { os: ubuntu-24.04, node: 20, run: "npm run test:package" }
           - { os: ubuntu-24.04, node: 22, run: npm test }
+          - { os: ubuntu-24.04, node: 26, run: "npm run test:package" }
           - { os: macos-15, node: 24, run: npm test }
           - { os: windows-2025, node: 24, run: npm test }
     steps:

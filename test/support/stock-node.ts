@@ -5,6 +5,7 @@ import { condaPackage } from "../../scripts/conda.ts";
 export const NODE_20 = "20.20.2";
 export const NODE_22 = "22.22.3";
 export const NODE_24 = "24.16.0";
+export const NODE_26 = "26.10.0";
 /** The first LTS release of Node 22. The `engines` of the bundler's binaries exclude it. */
 export const EARLY_NODE_22 = "22.11.0";
 

@@ -13,8 +13,11 @@ interface Runtime {
   readonly options: readonly string[];
 }
 
-/** The Node versions to test: the oldest that package.json supports, and those in RAFT_LITE_TEST_NODES, e.g. "22.13.0 26.10.0". */
-const VERSIONS = ["22.12.0", ...(process.env.RAFT_LITE_TEST_NODES?.split(" ") ?? [])];
+/**
+ * The Node versions to test besides the pinned one: the oldest that package.json supports, the active LTS release, and those in
+ * RAFT_LITE_TEST_NODES, e.g. "22.13.0 26.10.0".
+ */
+const VERSIONS = ["22.12.0", "26.15.1", ...(process.env.RAFT_LITE_TEST_NODES?.split(" ") ?? [])];
 
 /** The entry points that also work in CommonJS projects. */
 export const COMMONJS_ENTRIES: readonly string[] = [

@@ -2,10 +2,10 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { INSTALL } from "../../support/install-page.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { NODE_20, NODE_22, NODE_24 } from "../../support/stock-node.ts";
+import { NODE_20, NODE_22, NODE_24, NODE_26 } from "../../support/stock-node.ts";
 import { LIMIT_MS, serves, User } from "./user.ts";
 
-test.for([NODE_20, NODE_22, NODE_24])(
+test.for([NODE_20, NODE_22, NODE_24, NODE_26])(
   "under Node %s with its own npm, a user can clone, start, develop, and install the package or a git URL",
   async (version, { sandbox }) => {
     const user = new User(sandbox, version);
