@@ -5,10 +5,10 @@ import { MAX_READ_ROWS, outlineOf, TRANSACTION_SCHEMA } from "../commands/transa
 import type { KeySpace } from "./key-space.ts";
 
 /**
- * A prefix read counts as at least this many keys. The estimate may miss some keys, such as those that unapplied entries will
- * add. Every read then pays for them, whereas a deletion removes them only once.
+ * A prefix read counts as at least this many keys. The estimate misses large values, and the keys that unapplied entries will
+ * add. Every read pays for those, whereas a deletion removes them only once.
  */
-const MIN_KEYS_PER_READ = 32;
+const MIN_KEYS_PER_READ = 192;
 
 /**
  * Estimates how many keys a command will change or read (see `Expiries.changesIn`). Each operation counts as one, plus the

@@ -2,7 +2,7 @@ import { Agent, request } from "node:http";
 import { Server } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
+import { nodeExchange, nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
 import type { HttpServer } from "../../../ec2-node/http/server.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
@@ -335,4 +335,23 @@ describe("close", () => {
     await Promise.all([server.close(), server.close()]);
     await server.close();
   });
+});
+
+test("a client that leaves before an early 429 keeps no timer running", async () => {
+  const [arrived, left] = [Promise.withResolvers<void>(), Promise.withResolvers<Response>()];
+  const handler = (request: object) => {
+    nodeExchange(request as Request)!.req.on("close", () => left.resolve(new Response("", { status: 429 })));
+    arrived.resolve();
+    return left.promise;
+  };
+  const server = await listen({ host: "127.0.0.1", port: 0, handler });
+  servers.push(server);
+  const client = new RawClient(server.port);
+  client.send("PUT /a HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: 1000\r\n\r\nxx");
+  await arrived.promise;
+  const timers = vi.spyOn(globalThis, "setTimeout");
+  client.socket.resetAndDestroy();
+  const linger = () => timers.mock.results[timers.mock.calls.findIndex(([, ms]) => ms === 60_000)]?.value;
+  await vi.waitUntil(linger);
+  expect(linger().hasRef()).toBe(false);
 });

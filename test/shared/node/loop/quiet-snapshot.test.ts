@@ -1,4 +1,5 @@
 import { expect, test, vi } from "vitest";
+import { runnerOf } from "../../../../shared/node/state-machine/hooks.ts";
 import { defineObject } from "../../../../shared/programs/objects/define-object.ts";
 import { ObjectWorld } from "../../../support/virtual/object-world.ts";
 
@@ -98,6 +99,17 @@ test("a snapshot that fails is not tried again while the member stays quiet", as
   const { turns } = world.leader;
   await world.run(60_000);
   expect(snapshot).toHaveBeenCalledTimes(1);
+  expect(world.leader.turns).toBe(turns);
+});
+
+test("a member whose snapshot is held back sets no timer for it", async () => {
+  const { world, add } = await start(100_000, { snapshotAfterEntries: 20 });
+  const runner = await world.look(runnerOf);
+  Object.defineProperty(runner, "snapshotNeed", { value: "held" });
+  await add(30);
+  await world.run(1000);
+  const { turns } = world.leader;
+  await world.run(60_000);
   expect(world.leader.turns).toBe(turns);
 });
 

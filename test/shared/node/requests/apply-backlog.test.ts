@@ -67,6 +67,7 @@ describe.for(["leader", "follower"])("commands through the %s", (role) => {
     ["prefix deletes", deletes("k"), 50, 1e6],
     ["batches with prefix deletes", deletes("k", "k1"), 50, 1e6],
     ["prefix reads", transaction(step("set", "a"), step("get-tree", "k")), 50, 1e6],
+    ["reads of an empty prefix", transaction(step("set", "a"), step("get-tree", "none/")), 20, 1e6],
     ["large values", batch(1, new Uint8Array(5000)), 1e6, 8000],
   ] as const)(
     "%s enter the log no faster than they are applied, in order",
@@ -87,7 +88,7 @@ describe.for(["leader", "follower"])("commands through the %s", (role) => {
     ["deletes", (key: string) => deletes(key, `${key}/`)],
     ["reads", (key: string) => transaction(step("set", key), step("get-tree", key))],
   ] as const)("%s of small prefixes enter the log together", async ([, commandFor]) => {
-    const world = await slowCluster(2000, 1e6);
+    const world = await slowCluster(8000, 1e6);
     await drain(world, submit(world.leader, batch(30), 1));
     const machine = role === "leader" ? world.leader : world.followers[0]!;
     const commands = keys(30).flatMap((key) => submit(machine, commandFor(key), 1));

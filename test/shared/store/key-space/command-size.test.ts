@@ -41,8 +41,8 @@ describe.for(["in memory", "in the key table"])("with the keys %s", (place) => {
     expect(sizeOf(transaction(...teams.map((key) => step("get-tree", key))))).toBe(10 + 4096);
   });
 
-  test("a read of an empty prefix allows for keys that unapplied entries add", () => {
-    expect(sizeOf(transaction(step("get-tree", "none/")))).toBe(33);
+  test("a read of an empty prefix allows for large values, and for keys that unapplied entries add", () => {
+    expect(sizeOf(transaction(step("get-tree", "none/")))).toBe(193);
   });
 
   test("with a limit of one, only the operations count", () => {
