@@ -7,6 +7,7 @@ import { Child } from "../support/child.ts";
 import { readFlags, refuse } from "../support/flags.ts";
 import { commitOf } from "../support/releases.ts";
 import { markdownHead } from "../support/tables.ts";
+import { isLoadable } from "../virtual/product.ts";
 import type { Measurer } from "./measure-child.ts";
 import type { Figures } from "./verdict.ts";
 import { compare, HEAD, MAX_RATIO } from "./verdict.ts";
@@ -42,6 +43,8 @@ function rootOf(source: string): string {
 async function open(source: string): Promise<{ names: string[]; measure(name: string): Promise<Figures> }> {
   // V8 reports the real paths of the files whose calls it counts.
   const root = realpathSync(rootOf(source));
+  if (!isLoadable(root))
+    refuse(`"${source}" is too old: the programs need release ${RELEASES[0]} or later`, USAGE);
   const counter = new Child<Measurer>("regressions/measure-child.ts");
   const timer = new Child<Measurer>("regressions/measure-child.ts");
   await timer.call("load", root, false);

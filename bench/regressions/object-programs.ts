@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { VirtualDurableObjects } from "../virtual/durable-objects.ts";
-import { now } from "../virtual/time.ts";
+import { awakeMs, now } from "../virtual/time.ts";
 import type { Program, Waits } from "./program.ts";
 import { inParallel } from "./program.ts";
 
@@ -9,7 +9,6 @@ const SIZES = [
   ["10 kB", 2],
   ["2 MB", 400],
 ] as const;
-/** Enough commands for several snapshots and compactions. */
 const BUSY_COMMANDS = 2000;
 const BUSY_CALLERS = 25;
 const WAKEUPS = 30;
@@ -67,12 +66,13 @@ function programOf(
         meter: platform.meter,
         async run(): Promise<Waits> {
           if (isBusy) return { timeMs: await visit(BUSY_COMMANDS, BUSY_CALLERS) };
+          const awakeBefore = awakeMs();
           let timeMs = 0;
           for (let wakeup = 0; wakeup < WAKEUPS; wakeup++) {
             timeMs += await visit(COMMANDS_PER_WAKEUP, 1);
             await platform.evict();
           }
-          return { timeMs };
+          return { timeMs, awakeMs: awakeMs() - awakeBefore };
         },
       };
     },

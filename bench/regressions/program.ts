@@ -20,6 +20,8 @@ export interface Waits {
   readonly timeMs: number;
   /** The slowest put of a second program, if one runs. */
   readonly neighborMs?: number;
+  /** How long a timer kept any Durable Object awake. Cloudflare bills that time. */
+  readonly awakeMs?: number;
 }
 
 /** Calls `task` with the numbers from 0 to `count` - 1, from `width` parallel loops. */

@@ -9,8 +9,9 @@ export const MAX_RATIO = 1.25;
  * or row could double it.
  */
 const COLUMNS = {
-  timeMs: { title: "Time (ms)", unit: 1, floor: 4 },
-  neighborMs: { title: "Slowest other put (ms)", unit: 1, floor: 4 },
+  timeMs: { title: "Time (ms)", unit: 1, floor: 1.5 },
+  neighborMs: { title: "Slowest other put (ms)", unit: 1, floor: 1.5 },
+  awakeMs: { title: "Awake (ms)", unit: 1, floor: 1.5 },
   calls: { title: "Calls (thousands)", unit: 1000, floor: 1000 },
   bytesWritten: { title: "Written (kB)", unit: 1000, floor: 4000 },
   bytesSent: { title: "Sent (kB)", unit: 1000, floor: 4000 },
@@ -52,6 +53,10 @@ export function compare(name: string, base: Figures, own: Figures): { row: strin
 }
 
 function change(before: number | undefined, after: number | undefined, unit: number): string {
-  const [from, to] = [before, after].map((value) => (value === undefined ? "–" : whole(value / unit)));
+  const [from, to] = [before, after].map((value) => (value === undefined ? "–" : figure(value / unit)));
   return from === to ? `${to}` : `${from} → ${to}`;
+}
+
+function figure(value: number): string {
+  return value < 10 ? String(Number(value.toFixed(1))) : whole(value);
 }

@@ -4,7 +4,7 @@ import type { SqliteStorage } from "../../shared/storage/sqlite.ts";
 import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import type { MemberClass, Product } from "./product.ts";
 import { Meter, meteredStorage } from "./storage.ts";
-import { after, sleep } from "./time.ts";
+import { after, hasPendingTimeouts, sleep } from "./time.ts";
 
 /** The one-way delay between two Durable Objects, or between one and the Worker. */
 const HOP_MS = 35;
@@ -52,6 +52,7 @@ export class VirtualDurableObjects {
   /** Waits until the platform has evicted all members. The groups must get no requests meanwhile. */
   async evict(): Promise<void> {
     await sleep(EVICTION_MS);
+    if (hasPendingTimeouts()) throw new Error("a pending timer keeps a Durable Object in memory");
     this.#instances.clear();
   }
 

@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
@@ -44,6 +45,10 @@ export type Product = typeof import("../../ec2-node/defaults.ts") &
   };
 
 export type MemberClass = new (state: object, env: object) => object;
+
+export function isLoadable(root: string): boolean {
+  return FILES.every((file) => existsSync(join(root, file)));
+}
 
 /** Loads the sources below `root`. */
 export async function loadProduct(root: string): Promise<Product> {

@@ -14,12 +14,30 @@ const MAX_RUN_MS = 3_600_000;
 let scheduler = new Scheduler();
 let random = new Random(1, "hosts");
 
-class VirtualTimeout {
-  isCancelled = false;
+/** The timeouts that have neither fired nor been cleared. */
+const pending = new Set<VirtualTimeout>();
+/** The total time in which any timeout was pending, as of `at`. */
+let awake = { ms: 0, at: 0 };
 
+class VirtualTimeout {
   unref(): this {
     return this;
   }
+}
+
+export function hasPendingTimeouts(): boolean {
+  return pending.size > 0;
+}
+
+/** Returns the total time in which any timeout was pending. */
+export function awakeMs(): number {
+  awake = { ms: awake.ms + (hasPendingTimeouts() ? now() - awake.at : 0), at: now() };
+  return awake.ms;
+}
+
+function clear(timeout: VirtualTimeout): boolean {
+  awakeMs();
+  return pending.delete(timeout);
 }
 
 export function now(): number {
@@ -46,6 +64,8 @@ export function random32(): number {
 export function resetTime(): void {
   scheduler = new Scheduler();
   random = new Random(1, "hosts");
+  pending.clear();
+  awake = { ms: 0, at: 0 };
 }
 
 /** Lets virtual time pass until `work` has settled. */
@@ -65,12 +85,12 @@ export async function run<Result>(work: Promise<Result>): Promise<Result> {
 Object.assign(globalThis, {
   setTimeout(task: () => void, delayMs = 0): VirtualTimeout {
     const timeout = new VirtualTimeout();
-    after(Math.max(TURN_MS, delayMs), () => timeout.isCancelled || task());
+    awakeMs();
+    pending.add(timeout);
+    after(Math.max(TURN_MS, delayMs), () => clear(timeout) && task());
     return timeout;
   },
-  clearTimeout(timeout: unknown): void {
-    if (timeout instanceof VirtualTimeout) timeout.isCancelled = true;
-  },
+  clearTimeout: clear,
 });
 Object.assign(performance, { now, eventLoopUtilization: undefined });
 Date.now = () => Math.floor(EPOCH + now());

@@ -6,6 +6,7 @@ import { releasesMissing } from "../system/compat/support/release.ts";
 const BASE = {
   timeMs: 100,
   neighborMs: 100,
+  awakeMs: 100,
   calls: 100_000,
   bytesWritten: 100_000,
   bytesSent: 100_000,
@@ -21,7 +22,7 @@ test.for(Object.entries(BASE))("%s is a regression above 1.25 times its base", (
 
 test("CPU time is shown, but is never a regression", () => {
   expect(compare("Gets", { timeMs: 15, cpuMs: 10 }, { timeMs: 15, cpuMs: 90 })).toEqual({
-    row: "| Gets | 15 | – | – | – | – | – | – | 10 → 90 | ok |",
+    row: "| Gets | 15 | – | – | – | – | – | – | – | 10 → 90 | ok |",
     isWorse: false,
   });
 });
@@ -60,8 +61,14 @@ test.for(["Locks, follower, 70 ms, beside puts", "Object, 10 kB, mostly asleep"]
     const { status, stdout } = regressions("--with", ".", "--only", name);
     const cells = stdout.split("\n")[4]!.split(" | ");
     expect(cells[0]).toBe(`| ${name}`);
-    expect(cells.slice(3, -2).join(" ")).toMatch(/^[1-9][\d,]*( [1-9][\d,]*){4}$/);
-    expect(cells.slice(1, 3).join(" ")).not.toContain("→");
+    expect(cells.slice(4, -2).join(" ")).toMatch(/^[1-9][\d,]*( [1-9][\d,]*){4}$/);
+    expect(cells.slice(1, 4).join(" ")).not.toContain("→");
     expect(status).toBe(0);
   },
 );
+
+test.skipIf(releasesMissing !== null)("a commit that is too old is refused", { tags: "long" }, () => {
+  const { status, stderr } = regressions("--with", "b6b6f25b");
+  expect(stderr).toMatch(/^"b6b6f25b" is too old/);
+  expect(status).toBe(2);
+});
