@@ -113,11 +113,15 @@ export function windowIsOpen(
   if (progress.state === "probe") return true;
   if (progress.inflight.length >= limits.maxInflightMessages * (isPipelined ? pipelinedWindows : 1))
     return false;
-  let bytes = 0;
-  for (const message of progress.inflight) bytes += message.bytes;
   // Compare before dividing, because a `maxMessageBytes` of 0 or Infinity would make the quotient NaN.
   const share = progress.maxBytes < limits.maxMessageBytes ? progress.maxBytes / limits.maxMessageBytes : 1;
-  return bytes < share * limits.maxInflightBytes;
+  return bytesInFlight(progress) < share * limits.maxInflightBytes;
+}
+
+export function bytesInFlight(progress: Progress): number {
+  let bytes = 0;
+  for (const message of progress.inflight) bytes += message.bytes;
+  return bytes;
 }
 
 /**

@@ -289,6 +289,11 @@ export type RaftEvent =
   | { readonly type: "unreachable"; readonly peer: NodeId }
   /** An RPC with entries to this peer is in flight, so the entries are not considered lost yet. */
   | { readonly type: "sending"; readonly peer: NodeId }
+  /**
+   * This node's heartbeats may be `ms` apart, because its process is short of CPU time. A leader announces that as its interval,
+   * which lengthens the election timeout of all members. 0 ends it.
+   */
+  | { readonly type: "slowed"; readonly ms: number }
   /** A write has been pending for longer than the minimum election timeout. */
   | { readonly type: "storage-stalled" };
 

@@ -31,6 +31,8 @@ export interface Expiries {
   readonly changes: number;
   /** Estimates how many keys a command will change or read. A prefix counts as at most `maxPerPrefix` keys. Never throws. */
   changesIn(command: Pick<Payload, "schema" | "bytes">, maxPerPrefix: number): number;
+  /** Whether a command has at most `maxOperations`, and names no prefix. Never throws. */
+  hasFewKeys(command: Pick<Payload, "schema" | "bytes">, maxOperations: number): boolean;
   /**
    * Returns a command that deletes the first batch of keys that expire at or before `wallTime`, or null if it found none.
    * After null, the node retries in a later turn if `nextAt` is still in the past.

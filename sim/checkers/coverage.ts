@@ -77,6 +77,7 @@ export const mustOccur: readonly string[] = [
   "clusters that may fall silent",
   "clusters that gather commands",
   "clusters with a small backlog",
+  "writes that waited before they were accepted",
   "clusters whose compaction rests",
   "clusters with spare followers",
   "lulls",

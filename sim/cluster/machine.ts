@@ -1,5 +1,10 @@
 import { hasCode } from "../../shared/errors.ts";
-import type { BacklogLimits, CompactionLimits, Timings } from "../../shared/node/defaults.ts";
+import type {
+  BacklogLimits,
+  CompactionLimits,
+  Timings,
+  WriteQueueLimits,
+} from "../../shared/node/defaults.ts";
 import { RaftNode } from "../../shared/node/node.ts";
 import type { ListedPeer, NodeOptions } from "../../shared/node/node-options.ts";
 import { REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
@@ -45,6 +50,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly electionPriority: ElectionPriority;
   readonly busyCommands?: number | undefined;
   readonly backlogLimits?: BacklogLimits | undefined;
+  /** @internal */
+  readonly writeQueueLimits?: WriteQueueLimits | undefined;
   /** The log compaction limits. By default the machine's id selects one of three sets of small limits. */
   readonly compaction?: Partial<CompactionLimits>;
   /** @internal */

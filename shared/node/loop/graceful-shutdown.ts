@@ -63,7 +63,7 @@ export class GracefulShutdown {
 
   /** Waits until the write in flight is durable. */
   written(): Promise<void> {
-    return this.#until(LAST_WRITE_MS, () => this.#groupCommit.startedAt === null);
+    return this.#until(LAST_WRITE_MS, () => !this.#groupCommit.isWriting);
   }
 
   /** Wakes a quiet leader and waits for a peer to respond, because the leader does not know yet which peers are up. */

@@ -31,6 +31,7 @@ type StatusContext = Uses<
   | "options"
   | "raft"
   | "reporter"
+  | "cpuWatch"
   | "slowDisk"
   | "tail"
   | "view"
@@ -155,12 +156,11 @@ export class StatusReader {
 
   health(): Health {
     const health = this.#ownHealth();
-    const slowDisk = this.#context.slowDisk.problem;
+    const { applier, slowDisk, cpuWatch } = this.#context;
+    const shortages = [slowDisk.problem, cpuWatch.problem];
     if (!health.healthy)
-      return slowDisk === null ? health : { ...health, reason: `${health.reason}; ${slowDisk}` };
-    const warnings = [health.warning, this.#context.applier.warning, slowDisk, this.#peerWarning()].filter(
-      Boolean,
-    );
+      return { ...health, reason: [health.reason, ...shortages].filter(Boolean).join("; ") };
+    const warnings = [health.warning, applier.warning, ...shortages, this.#peerWarning()].filter(Boolean);
     return warnings.length === 0 ? health : { ...health, warning: warnings.join("; ") };
   }
 

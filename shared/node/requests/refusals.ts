@@ -49,6 +49,17 @@ export function overloadedError(waiting: number): RaftLiteError {
   return new RaftLiteError("overloaded", message, { status: 429 });
 }
 
+/** Returns the error for a write that has timed out before the node accepted it. */
+export function queueTimeoutError(leader: NodeId | null, cause: string | null): RaftLiteError {
+  if (leader === null)
+    return noLeaderError("timed out waiting for a leader; the command was not carried out", "none", cause);
+  const message = "timed out waiting behind other large writes; the command was not carried out";
+  return new RaftLiteError("timeout", withCause(message, cause), {
+    status: 503,
+    details: { outcome: "none", leader },
+  });
+}
+
 /** The error code for a command that does not fit on the disks. Also the reason of a refusal between nodes. */
 export const STORAGE_FULL = "storage-full";
 

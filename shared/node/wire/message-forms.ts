@@ -37,7 +37,7 @@ const MAX_TERM = 2 ** 48;
  * The longest heartbeat interval that a leader may announce. Followers lengthen their election timeout to match the
  * interval, so a huge value would keep them from ever electing another leader.
  */
-const MAX_HEARTBEAT_MS = 60_000;
+export const MAX_HEARTBEAT_MS = 60_000;
 
 /** A non-negative integer field. `absent` is its default in JSON, or the name of the field that supplies the default. */
 function count(name: string, absent?: number | string): MessagePart {

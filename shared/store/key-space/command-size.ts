@@ -35,6 +35,22 @@ export function commandSize(
   }
 }
 
+/** See `Expiries.hasFewKeys`. */
+export function hasFewKeys(
+  { schema, bytes }: Pick<Payload, "schema" | "bytes">,
+  maxOperations: number,
+): boolean {
+  try {
+    if (schema === OPERATIONS_SCHEMA)
+      return operationCount(bytes) <= maxOperations && deletedPrefixes(bytes).length === 0;
+    if (schema !== TRANSACTION_SCHEMA) return true;
+    const { steps, deleted, read } = outlineOf(bytes);
+    return steps <= maxOperations && deleted.length + read.length === 0;
+  } catch {
+    return true;
+  }
+}
+
 function deletedKeys(space: KeySpace, prefixes: readonly string[], limit: number): number {
   if (prefixes.length === 0 || limit === 0) return 0;
   // Such an entry deletes one key under each prefix, and leaves the rest to range tombstones.

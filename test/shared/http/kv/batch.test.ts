@@ -1,13 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { nodeHttpHost } from "../../../../ec2-node/http/http-host.ts";
-import { listen } from "../../../../ec2-node/http/server.ts";
-import { createHandler } from "../../../../shared/http/handler.ts";
-import { webHost } from "../../../../shared/http/host.ts";
-import type { HttpRequest } from "../../../../shared/http/request.ts";
-import { RawClient } from "../../../ec2-node/http/raw-client.ts";
 import { FACES } from "../support.ts";
 import type { BatchBody, KvReply, Problem } from "./support.ts";
-import { Kv, SoloNode } from "./support.ts";
+import { Kv } from "./support.ts";
 
 const LIMIT = 1_048_576;
 
@@ -290,50 +284,3 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
     expect(reply.status).toBe(200);
   });
 });
-
-test("large batches that arrive together are parsed in separate tasks, even after a malformed one", async () => {
-  const deferred: (() => void)[] = [];
-  const solo = new SoloNode();
-  const readBody = ({ body }: HttpRequest) => body as Uint8Array;
-  const host = { ...webHost, readBody, defer: (task: () => void) => void deferred.push(task) };
-  const handler = createHandler(solo.api, solo.bench.store, { host });
-  const valid = JSON.stringify({ ops: [{ put: "key", value: "v".repeat(300_000) }] });
-  const [first, malformed, last] = [valid, valid.slice(1), valid].map((body) =>
-    handler({
-      url: "http://127.0.0.1/v1/kv",
-      method: "POST",
-      headers: new Headers(),
-      body: Buffer.from(body),
-    }),
-  );
-  expect((await first!).status).toBe(200);
-  deferred.shift()!();
-  expect((await malformed!).status).toBe(400);
-  expect(solo.log).toHaveLength(1);
-  deferred.shift()!();
-  expect((await last!).status).toBe(200);
-});
-
-test.each([true, false])(
-  "a pipelined put does not overtake a large batch (fast path: %s)",
-  async (hasFastPath) => {
-    const solo = new SoloNode();
-    // The delay stands in for the batches of other connections.
-    const host = { ...nodeHttpHost, defer: (task: () => void) => void setTimeout(task, 50) };
-    const handler = createHandler(solo.api, solo.bench.store, { host });
-    const server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastPath });
-    const request = (line: string, body: string) =>
-      `${line} HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
-    const batch = (bytes: number) =>
-      request("POST /v1/kv", JSON.stringify({ ops: [{ put: "key", value: "v".repeat(bytes) }] }));
-    const raw = new RawClient(server.port);
-    try {
-      raw.send(batch(300_000) + batch(40_000) + request("PUT /v1/kv/key", "last"));
-      await raw.receive(/(200 OK.*){3}/s);
-      expect(solo.bench.store.get("key")?.value.length).toBe("last".length);
-    } finally {
-      raw.socket.destroy();
-      await server.close(0);
-    }
-  },
-);

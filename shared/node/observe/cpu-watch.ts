@@ -1,0 +1,84 @@
+import type { Raft } from "../../raft/raft.ts";
+import type { NodeOptions } from "../node-options.ts";
+import type { Clock } from "../ports.ts";
+import { MAX_HEARTBEAT_MS } from "../wire/message-forms.ts";
+import type { NodeReporter } from "./node-reporter.ts";
+
+/** The fields of `NodeContext` that `CpuWatch` uses. */
+interface CpuWatchContext {
+  readonly options: NodeOptions;
+  readonly clock: Clock;
+  readonly raft: Raft;
+  readonly reporter: NodeReporter;
+}
+
+/** Long enough to ignore a garbage collection or a short burst. */
+const PERIOD_MS = 5000;
+const MAX_BUSY_SHARE = 0.9;
+const LOG_INTERVAL_MS = 60_000;
+/** How long the longest stall is remembered. */
+const STALL_MEMORY_MS = 30_000;
+/** The next stall may be longer than the longest so far. */
+const STALL_MARGIN = 1.5;
+/** Keeps a follower's election timeout within four times its setting, because that timeout is three announced intervals. */
+const MAX_SLOWED_TIMEOUTS = 4 / 3;
+
+/** Notices that the node has too much work or too little CPU time. Does nothing if the host has no `Clock.busyMs`. */
+export class CpuWatch {
+  readonly #context: CpuWatchContext;
+  /** When the current period began, and the busy time by then. */
+  #period: { readonly at: number; readonly busyMs: number } | null = null;
+  /** The warning about the previous period. */
+  #problem: string | null = null;
+  #loggedAt = Number.NEGATIVE_INFINITY;
+  /** The busy time at the start of the last turn. */
+  #turnBusyMs = Number.POSITIVE_INFINITY;
+  /** The longest recent time that the event loop was busy between two turns. */
+  #stall = { ms: 0, at: 0 };
+
+  constructor(context: CpuWatchContext) {
+    this.#context = context;
+  }
+
+  /** A one-line warning if the event loop was hardly ever idle in the last period; otherwise null. */
+  get problem(): string | null {
+    const { clock } = this.#context;
+    // A quiet node runs no turns.
+    if (this.#period !== null) this.#endPeriodIfDue(clock.now(), clock.busyMs?.() ?? 0);
+    return this.#problem;
+  }
+
+  /** How far apart this node's heartbeats may be, judging by its recent stalls. */
+  get slowedMs(): number {
+    const maxMs = MAX_SLOWED_TIMEOUTS * this.#context.options.timings.electionTimeoutMinMs;
+    return Math.floor(Math.min(maxMs, MAX_HEARTBEAT_MS, STALL_MARGIN * this.#stall.ms));
+  }
+
+  turnBegins(now: number): void {
+    const { clock, raft } = this.#context;
+    const busyMs = clock.busyMs?.();
+    if (busyMs === undefined) return;
+    // Without heartbeats, turns are too far apart to tell one stall from many short ones.
+    const ms = raft.quiet || raft.leader === null ? 0 : Math.max(0, busyMs - this.#turnBusyMs);
+    if (ms > this.#stall.ms || now > this.#stall.at + STALL_MEMORY_MS) this.#stall = { ms, at: now };
+    this.#turnBusyMs = busyMs;
+    this.#endPeriodIfDue(now, busyMs);
+  }
+
+  #endPeriodIfDue(now: number, busyMs: number): void {
+    const period = this.#period;
+    if (period !== null && now < period.at + PERIOD_MS) return;
+    const { options, reporter } = this.#context;
+    this.#period = { at: now, busyMs };
+    this.#problem = null;
+    if (period === null) return;
+    const share = Math.min(1, (busyMs - period.busyMs) / (now - period.at));
+    if (share < MAX_BUSY_SHARE) return;
+    this.#problem =
+      `node ${options.id} is short of CPU time: its event loop was busy for ${Math.floor(100 * share)}% of the last ` +
+      `${Math.round((now - period.at) / 1000)} s; reduce the load, or give the node more CPU`;
+    if (now < this.#loggedAt + LOG_INTERVAL_MS) return;
+    this.#loggedAt = now;
+    reporter.report({ type: "notice", message: `Warning: ${this.#problem}` });
+  }
+}
