@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { MAX_TIMEOUT_MS } from "../../shared/node/defaults.ts";
 import type { Address } from "../compare/discovery/registry.ts";
 import { clientOfPackage } from "../systems/clusters.ts";
 
@@ -19,6 +21,23 @@ export interface NeighborClient {
 /** `timeoutMs` applies to each get, put, batch or transaction. */
 export function openClient({ urls, checkout }: Address, timeoutMs: number): Promise<NeighborClient> {
   return checkout === null ? etcdClient(urls, timeoutMs) : raftLiteClient(checkout, urls, timeoutMs);
+}
+
+/** Writes to Raft Lite's first address with plain `fetch`, which limits nothing. A 429 or a 503 is retried within a second. */
+export function fetchLoader({ urls }: Address, timeoutMs: number): Pick<NeighborClient, "put" | "putAll"> {
+  async function send(method: string, path: string, body: string): Promise<void> {
+    for (const end = performance.now() + timeoutMs; ; await sleep(1000 * Math.random())) {
+      const timeout = Math.min(MAX_TIMEOUT_MS, timeoutMs);
+      const response = await fetch(`${urls[0]}/v1/kv${path}?timeout=${timeout}ms`, { method, body });
+      const text = await response.text();
+      if (response.ok) return;
+      if (![429, 503].includes(response.status) || performance.now() > end) throw new Error(text);
+    }
+  }
+  return {
+    put: (key, value) => send("PUT", `/${key}`, value),
+    putAll: (keys, value) => send("POST", "", JSON.stringify({ ops: keys.map((put) => ({ put, value })) })),
+  };
 }
 
 async function raftLiteClient(

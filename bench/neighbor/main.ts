@@ -12,18 +12,26 @@ import type { Contender } from "../systems/contenders.ts";
 import { contendersOf } from "../systems/contenders.ts";
 import type { bystander } from "./bystander-child.ts";
 import { TTL_MS } from "./clients.ts";
+import type { cpuLimit } from "./cpu-limit-child.ts";
 import type { loader } from "./loader-child.ts";
 
 const USAGE = `npm run bench -- neighbor [--loads batches,large-puts] [--keys 600000] [--batch 4000] [--puts 1000] [--bytes 1000000]
-                          [--through all] [--beside etcd] [--with COMMIT] [--client COMMIT]
+                          [--rate 30] [--through all] [--fetch] [--cpu MILLICORES] [--beside etcd] [--with COMMIT] [--client COMMIT]
 
-One program loads data in parallel: --keys small keys in batches of --batch, or --puts values of --bytes each. Another holds ten locks
-with a TTL of 10 s, and does a small get and a small put every 100 ms. --through is leader, follower or all, and selects the addresses
-that both programs get. --client selects another version of the client than the nodes'.
-Exits with code 1 if this checkout loses a lock, or if a run cannot be completed. Linux only.`;
+One program loads data, while another holds ten locks with a TTL of 10 s, and does a small get and a small put every 100 ms.
+Exits with code 1 if this checkout loses a lock, or if a run cannot be completed. Linux only.
 
-const LOADS = ["batches", "large-puts"];
+--loads    batches: --keys small keys in batches of --batch, all at once
+           large-puts: --puts values of --bytes each, all at once
+           steady: --rate batches of 100 keys a second, for 25 s
+--through  leader, follower or all: the addresses that both programs get
+--fetch    sends the load with plain fetch instead of Raft Lite's client
+--cpu      limits each member's CPU time, as in a container: 100 is a tenth of a core
+--client   selects another version of the client than the nodes'`;
+
+const LOADS = ["batches", "large-puts", "steady"];
 const ROUTES = ["leader", "follower", "all"];
+const WARM_UP_KEYS = 16_000;
 const FIGURES = [
   "Load time (s)",
   "Failed load calls",
@@ -35,12 +43,15 @@ const FIGURES = [
 ];
 
 const flags = readFlags(USAGE, {
-  loads: LOADS.join(),
+  loads: "batches,large-puts",
   keys: 600_000,
   batch: 4000,
   puts: 1000,
   bytes: 1_000_000,
+  rate: 30,
   through: "all",
+  fetch: false as boolean,
+  cpu: 0,
   beside: "etcd",
   with: "",
   client: "",
@@ -60,10 +71,18 @@ async function measure(contender: Contender, load: string): Promise<string[]> {
   using small = new Child<typeof bystander>("neighbor/bystander-child.ts");
   using heavy = new Child<typeof loader>("neighbor/loader-child.ts");
   await small.call("start", address);
+  const target = { address, usesFetch: flags.fetch };
+  // Warm the members up first. Under a limit, compiling their code would take most of the run.
+  if (flags.cpu > 0) await heavy.call("batches", target, WARM_UP_KEYS, 100);
   const [leaderPid, termBefore] = [cluster.pid(await cluster.ready()), await term()];
+  using limit = new Child<typeof cpuLimit>("neighbor/cpu-limit-child.ts");
+  const pids = MEMBERS.map((one) => cluster.pid(one));
+  if (flags.cpu > 0) await limit.call("start", pids, flags.cpu);
   const { elapsedMs, calls, failures } = await (load === "batches"
-    ? heavy.call("batches", address, flags.keys, flags.batch)
-    : heavy.call("largePuts", address, flags.puts, flags.bytes));
+    ? heavy.call("batches", target, flags.keys, flags.batch)
+    : load === "steady"
+      ? heavy.call("steady", target, flags.rate)
+      : heavy.call("largePuts", target, flags.puts, flags.bytes));
   if (failures.length > 0) console.error(`${contender.name}, ${load}: the first failure was ${failures[0]}`);
   // A holder may learn of a loss only after the load has ended.
   await sleep(TTL_MS);
