@@ -3,34 +3,35 @@
  * heartbeats. A healthy sync spans only a few stretches.
  */
 const COUNTED_SHARE = 1 / 5;
-/** Of all stretches but the longest, at least this share counts. */
-const MIN_SHARE = 1 / 4;
+/** Apart from the longest stretch, busy time does not postpone a stall beyond this many election timeouts. */
+const MAX_TIMEOUTS = 5;
 
 /**
  * Measures how much of a write's duration is not the disk's fault, because the event loop was too busy to notice its end.
  *
- * Short stretches between two turns count in full, and long ones only in part. So load does not hide a disk that hangs: it
- * looks stalled after at most four election timeouts and two turns.
+ * Short stretches between two turns count in full, and long ones only in part. So load cannot hide a disk that hangs.
  */
 export class ExcusedTime {
   readonly #busyMs: () => number;
   readonly #countedMs: number;
-  /** The busy time at the start of the write, and at its last turn. */
-  #firstMs = 0;
+  readonly #maxMs: number;
+  readonly #stallMs: () => number;
+  /** The busy time at the start of the write, or at the last turn since. */
   #lastMs = 0;
   #longestMs = 0;
   #excusedMs = 0;
 
-  /** For `busyMs`, see `Clock.busyMs`. */
-  constructor(busyMs: () => number, electionTimeoutMs: number) {
+  /** See `Clock.busyMs` and `SlowDisk.stallMs`. */
+  constructor(busyMs: () => number, stallMs: () => number, electionTimeoutMs: number) {
     this.#busyMs = busyMs;
     this.#countedMs = COUNTED_SHARE * electionTimeoutMs;
+    this.#maxMs = MAX_TIMEOUTS * electionTimeoutMs;
+    this.#stallMs = stallMs;
   }
 
   /** Call it when a write begins. */
   reset(): void {
-    this.#firstMs = this.#busyMs();
-    this.#lastMs = this.#firstMs;
+    this.#lastMs = this.#busyMs();
     this.#longestMs = 0;
     this.#excusedMs = 0;
   }
@@ -44,12 +45,10 @@ export class ExcusedTime {
   }
 
   get ms(): number {
-    const busyMs = this.#busyMs();
-    const stretchMs = busyMs - this.#lastMs;
-    const totalMs = busyMs - this.#firstMs;
-    return Math.min(
-      this.#excusedMs + Math.max(0, stretchMs - this.#countedMs),
-      totalMs - MIN_SHARE * (totalMs - Math.max(this.#longestMs, stretchMs)),
-    );
+    const stretchMs = this.#busyMs() - this.#lastMs;
+    const excusedMs = this.#excusedMs + Math.max(0, stretchMs - this.#countedMs);
+    const longestMs = Math.max(this.#longestMs, stretchMs);
+    if (excusedMs <= longestMs) return excusedMs;
+    return Math.min(excusedMs, longestMs + Math.max(0, this.#maxMs - this.#stallMs()));
   }
 }

@@ -1,12 +1,12 @@
 import type { Raft } from "../../raft/raft.ts";
-import type { NodeOptions } from "../node-options.ts";
+import type { Timings } from "../defaults.ts";
 import type { Clock } from "../ports.ts";
 import { MAX_HEARTBEAT_MS } from "../wire/message-forms.ts";
 import type { NodeReporter } from "./node-reporter.ts";
 
 /** The fields of `NodeContext` that `CpuWatch` uses. */
 interface CpuWatchContext {
-  readonly options: NodeOptions;
+  readonly options: { readonly id: string; readonly timings: Timings };
   readonly clock: Clock;
   readonly raft: Raft;
   readonly reporter: NodeReporter;
@@ -16,8 +16,6 @@ interface CpuWatchContext {
 const PERIOD_MS = 5000;
 const MAX_BUSY_SHARE = 0.9;
 const LOG_INTERVAL_MS = 60_000;
-/** How long the longest stall is remembered. */
-const STALL_MEMORY_MS = 30_000;
 /** The next stall may be longer than the longest so far. */
 const STALL_MARGIN = 1.5;
 /** Keeps a follower's election timeout within four times its setting, because that timeout is three announced intervals. */
@@ -33,8 +31,9 @@ export class CpuWatch {
   #loggedAt = Number.NEGATIVE_INFINITY;
   /** The busy time at the start of the last turn. */
   #turnBusyMs = Number.POSITIVE_INFINITY;
-  /** The longest recent time that the event loop was busy between two turns. */
-  #stall = { ms: 0, at: 0 };
+  /** The longest time that the event loop was busy between two turns, in the current period and in the previous one. */
+  #stallMs = 0;
+  #previousStallMs = 0;
 
   constructor(context: CpuWatchContext) {
     this.#context = context;
@@ -51,7 +50,9 @@ export class CpuWatch {
   /** How far apart this node's heartbeats may be, judging by its recent stalls. */
   get slowedMs(): number {
     const maxMs = MAX_SLOWED_TIMEOUTS * this.#context.options.timings.electionTimeoutMinMs;
-    return Math.floor(Math.min(maxMs, MAX_HEARTBEAT_MS, STALL_MARGIN * this.#stall.ms));
+    return Math.floor(
+      Math.min(maxMs, MAX_HEARTBEAT_MS, STALL_MARGIN * Math.max(this.#stallMs, this.#previousStallMs)),
+    );
   }
 
   turnBegins(now: number): void {
@@ -59,8 +60,8 @@ export class CpuWatch {
     const busyMs = clock.busyMs?.();
     if (busyMs === undefined) return;
     // Without heartbeats, turns are too far apart to tell one stall from many short ones.
-    const ms = raft.quiet || raft.leader === null ? 0 : Math.max(0, busyMs - this.#turnBusyMs);
-    if (ms > this.#stall.ms || now > this.#stall.at + STALL_MEMORY_MS) this.#stall = { ms, at: now };
+    const ms = raft.quiet || raft.leader === null ? 0 : busyMs - this.#turnBusyMs;
+    this.#stallMs = Math.max(this.#stallMs, ms);
     this.#turnBusyMs = busyMs;
     this.#endPeriodIfDue(now, busyMs);
   }
@@ -70,6 +71,8 @@ export class CpuWatch {
     if (period !== null && now < period.at + PERIOD_MS) return;
     const { options, reporter } = this.#context;
     this.#period = { at: now, busyMs };
+    this.#previousStallMs = this.#stallMs;
+    this.#stallMs = 0;
     this.#problem = null;
     if (period === null) return;
     const share = Math.min(1, (busyMs - period.busyMs) / (now - period.at));

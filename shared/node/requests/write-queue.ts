@@ -23,7 +23,9 @@ const BYTES_PER_CHANGE = 1024;
 /** The typical size of an operation in a batch. */
 const BYTES_PER_OPERATION = 64;
 /** Parsing this many bytes takes a few milliseconds. The window alone would not bound that, because a write may be refused. */
-const PARSED_BYTES_PER_TURN = 256 << 10;
+const PARSED_BYTES_PER_TURN = 128 << 10;
+/** For this long after an accepted write has timed out, the node counts as overloaded. */
+const OVERLOAD_MS = 10_000;
 
 export interface QueuedWrite {
   /** An `unparsed` write is a large one that is still a request's body. */
@@ -60,6 +62,7 @@ export class WriteQueue {
   readonly #limits: WriteQueueLimits;
   readonly #window: WriteWindow;
   #bytesInFlight = 0;
+  #overloadedUntil = Number.NEGATIVE_INFINITY;
   readonly #waiting = new DeadlineQueue<WaitingWrite>();
   /** The large writes that may still be accepted, in order of arrival. */
   readonly #line = new Set<WaitingWrite>();
@@ -113,7 +116,7 @@ export class WriteQueue {
   }
 
   /** Counts a large command that has left the queue against the window, until it has an outcome. */
-  track(command: Command, outcome: Promise<CommandOutcome>): Promise<CommandOutcome> {
+  track(command: Command, timeoutMs: number, outcome: Promise<CommandOutcome>): Promise<CommandOutcome> {
     const { length } = command.bytes;
     const changes = this.#store?.changesIn(command, MAX_KEYS_PER_PREFIX) ?? length / BYTES_PER_OPERATION;
     const cost = changes + Math.ceil(length / BYTES_PER_CHANGE);
@@ -121,7 +124,10 @@ export class WriteQueue {
     this.#bytesInFlight += length;
     const end = (hasSucceeded: boolean) => (): void => {
       this.#bytesInFlight -= length;
-      this.#window.end(inFlight, this.#moment, hasSucceeded);
+      const moment = this.#moment;
+      this.#window.end(inFlight, moment, hasSucceeded);
+      if (!hasSucceeded && moment.now >= inFlight.now + timeoutMs)
+        this.#overloadedUntil = moment.now + OVERLOAD_MS;
       if (this.#line.size > 0) this.#context.schedule();
     };
     outcome.then(end(true), end(false));
@@ -142,11 +148,7 @@ export class WriteQueue {
         this.#context.schedule();
         return;
       }
-      // Pass over a write that has waited until it would time out in flight, unless it is the last. Under a lasting overload,
-      // every write would otherwise be accepted just in time to fail with an unknown outcome.
-      const neededMs = Math.min(2 * this.#window.latencyMs, write.options.timeoutMs / 2);
-      const isTooLate = write.deadline - now < neededMs;
-      if (!isTooLate || this.#line.size === 1) {
+      if (!this.#isTooLate(write, now)) {
         if (write.kind === "unparsed") parsedBytes += write.bytes;
         this.#start(write, now);
       }
@@ -179,6 +181,15 @@ export class WriteQueue {
     const { maxWaitingBytes = DEFAULT_MAX_WAITING_BYTES } = this.#context.options;
     const window = this.#window;
     return window.isOpen && 2 * window.count < MAX_WAITING && 2 * this.#bytesInFlight < maxWaitingBytes;
+  }
+
+  /**
+   * Whether to pass over a write, which then times out with the outcome `none`. Under a lasting overload, every write would
+   * otherwise be accepted just in time to fail with an unknown outcome.
+   */
+  #isTooLate({ deadline, options }: WaitingWrite, now: number): boolean {
+    if (now >= this.#overloadedUntil || this.#line.size === 1) return false;
+    return deadline - now < Math.min(2 * this.#window.latencyMs, options.timeoutMs / 2);
   }
 
   get #moment(): Moment {

@@ -68,7 +68,7 @@ describe("a leader that has had long turns", () => {
 
   test.for([
     ["within ten election timeouts", 0, 10],
-    ["as fast as ever half a minute later", 31_000, 2.5],
+    ["as fast as ever ten seconds later", 10_500, 2.5],
   ] as const)("and then hangs is replaced %s", async ([, laterMs, timeouts]) => {
     const world = await cluster();
     const { leader, followers } = world;
@@ -120,4 +120,30 @@ describe("a sync", () => {
       expect(await leadsFor(ms)).toBeLessThan(10 * ELECTION_TIMEOUT_MS);
     },
   );
+
+  test("that hangs on a disk that was already slow ends leadership within ten election timeouts", async () => {
+    const world = await cluster();
+    for (const machine of world.machines) machine.syncMs = 600;
+    for (let count = 0; count < 4; count++)
+      await world.answer(world.machine("A").execute("SET x=1", { timeoutMs: 60_000 }));
+    await world.run(3000);
+    const { leader } = world;
+    leader.storage.stall();
+    leader.execute("SET x=2");
+    const startedAt = world.now;
+    await world.run(1);
+    for (let count = 0; count < 100 && leader.leads; count++) await stall(world, leader, 400);
+    expect(world.now - startedAt).toBeLessThan(10 * ELECTION_TIMEOUT_MS);
+  });
+
+  test("of three steps, as in a checkpoint, may need three long turns", async () => {
+    const world = await cluster(["A"]);
+    const { leader } = world;
+    leader.syncMs = 3 * 1103 - 1;
+    const write = leader.execute("SET x=1", { timeoutMs: 60_000 });
+    await world.run(1);
+    for (let count = 0; count < 3; count++) await stall(world, leader, 1100);
+    await world.answer(write);
+    expect(JSON.stringify([leader.events, leader.node.health()])).not.toMatch(/disk|storage-stalled/);
+  });
 });

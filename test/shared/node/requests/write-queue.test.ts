@@ -5,6 +5,7 @@ import type { HttpRequest } from "../../../../shared/http/request.ts";
 import { DEFAULT_WRITE_QUEUE_LIMITS } from "../../../../shared/node/defaults.ts";
 import type { NodeOptions } from "../../../../shared/node/node-options.ts";
 import { timeoutWithCall } from "../../../../shared/protocol/call-id.ts";
+import { DESTROY_SESSION_JSON } from "../../../../shared/protocol/lock-requests.ts";
 import type { Machine } from "../../../support/virtual/machine.ts";
 import { Waiting } from "../../../support/virtual/waiting.ts";
 import { isCaughtUp, World } from "../../../support/virtual/world.ts";
@@ -47,17 +48,23 @@ const host = {
   ...webHost,
   readBody: ({ body }: HttpRequest) => body as Uint8Array,
   connectionOf: (request: HttpRequest) => (request as { connection?: object }).connection,
-  defer: queueMicrotask,
+  defer: (task: () => void) => void setImmediate(task),
 };
 
 /** Sends a request to a node's HTTP handler. */
 function send(
   { node, store }: Machine,
   [method, path, text = ""]: Write,
-  { timeout = "60s", connection }: { timeout?: string; connection?: object } = {},
+  { timeout = "60s", connection, type }: { timeout?: string; connection?: object; type?: string } = {},
 ) {
   const url = `http://127.0.0.1${path}${path.includes("?") ? "&" : "?"}timeout=${timeout}`;
-  const request = { method, url, headers: new Headers(), body: Buffer.from(text), connection };
+  const request = {
+    method,
+    url,
+    headers: new Headers(type === undefined ? {} : { "content-type": type }),
+    body: Buffer.from(text),
+    connection,
+  };
   return new Waiting(createHandler(node, store, { host })(request));
 }
 
@@ -180,6 +187,29 @@ describe("a write that is pipelined behind a waiting write", () => {
     expect(storedAt(world.leader)).toBe("third");
   });
 
+  test("does not overtake it by creating a session and taking a lock", async () => {
+    const world = await start();
+    const { leader } = world;
+    await statuses(world, [send(leader, ["PUT", "/v1/session/create", "{}"])]);
+    const connection = {};
+    const load = times(4, () => send(leader, LARGE));
+    const Session = "aaaaaaaa-aaaa-4aaa-8aaa-aaaaaaaaaaaa";
+    const Txn = [{ KV: { Verb: "lock", Key: "k0", Session, Value: btoa("second") } }];
+    const Acquire = {
+      Session,
+      Until: 1_700_000_060_000,
+      FirstIndex: leader.node.firstIndex,
+      Queue: "q/",
+      Txn,
+    };
+    const own = [
+      send(leader, batch(17, "first"), { connection }),
+      send(leader, ["PUT", "/v1/session/create", JSON.stringify({ Acquire })], { connection }),
+    ];
+    await statuses(world, [...own, ...load]);
+    expect(storedAt(leader)).toBe("second");
+  });
+
   test("goes ahead once that write has timed out", async () => {
     const world = await start();
     const connection = {};
@@ -272,4 +302,49 @@ test("a waiting batch is not parsed, and refused batches are parsed in separate 
   expect(turns).toEqual([]);
   expect(await statuses(world, malformed)).toEqual([400, 400, 400]);
   expect(new Set(turns).size).toBe(3);
+});
+
+test("a write that is pipelined behind a slow read keeps its own timeout", async () => {
+  const world = await start();
+  const follower = world.followers[0]!;
+  world.isolate(follower);
+  const connection = {};
+  send(follower, ["PUT", "/v1/txn", '[{"KV":{"Verb":"get","Key":"a"}}]'], { connection });
+  const reply = await world.answer(send(follower, LARGE, { connection, timeout: "1s" }), 1100);
+  expect(reply.status).toBe(503);
+});
+
+test("one slow write does not make the writes behind it time out", async () => {
+  const world = await start();
+  const follower = world.followers[0]!;
+  const load = times(6, () => send(follower, LARGE, { timeout: "5s" }));
+  await world.run(1);
+  follower.pause();
+  await world.run(2600);
+  await follower.resume();
+  expect(await statuses(world, load)).toEqual(times(6, () => 200));
+});
+
+test("a session's destruction does not overtake the large transaction that releases its locks", async () => {
+  const world = await start();
+  const { leader } = world;
+  const created = await world.answer(send(leader, ["PUT", "/v1/session/create", "{}"]));
+  const { ID: Session } = (await created.json()) as { ID: string };
+  const steps = (Verb: string): Write => [
+    "PUT",
+    "/v1/txn",
+    JSON.stringify(times(17, (at) => ({ KV: { Verb, Key: `k${at}`, Session } }))),
+  ];
+  await statuses(world, [send(leader, steps("lock"))]);
+  expect(await statuses(world, [send(leader, steps("unlock"), { type: DESTROY_SESSION_JSON })])).toEqual([
+    200,
+  ]);
+});
+
+test("a waiting batch counts with the size of its command, not of its JSON", async () => {
+  const world = await start({ maxWaitingBytes: 20_000 });
+  const write = batch(100);
+  const load = times(15, () => send(world.leader, write));
+  expect(15 * write[2]!.length).toBeGreaterThan(2 * 19_000);
+  expect(await statuses(world, load)).toEqual(times(15, () => 200));
 });
