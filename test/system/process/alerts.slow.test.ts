@@ -155,6 +155,21 @@ const CASES: Record<string, Case> = {
       }
     },
   },
+  "a busy event loop, during which syncs end": {
+    ids: "A",
+    fires: ["ShortOfCpu"],
+    async run(cluster, sandbox) {
+      const { fdatasync } = realSyncs;
+      const busy = vi.spyOn(realSyncs, "fdatasync").mockImplementation((file) => {
+        const synced = fdatasync(file);
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 450);
+        return synced;
+      });
+      sandbox.atEnd(() => busy.mockRestore());
+      const leader = await cluster.leader();
+      await cluster.scrape(MINUTES, (round) => put(leader, `key${round}?timeout=60000`));
+    },
+  },
   "a key that is not deleted at its moment": {
     ids: "A",
     fires: ["ExpiryOverdue"],
