@@ -1,4 +1,5 @@
 import { expect } from "vitest";
+import { SNAPSHOT_AFTER_ENTRIES } from "../../../worker/config/defaults.ts";
 import { openRecordsEdge, RecordGroup } from "../../support/edge/record-group.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
@@ -23,3 +24,13 @@ test.for([
     expect(rows / 4).toBeLessThanOrEqual(3000);
   },
 );
+
+test("a wakeup of an object of 1 MB reads at most 3,000 rows just before its next snapshot", {
+  timeout: 300_000,
+}, async ({ sandbox }) => {
+  const group = new RecordGroup(await openRecordsEdge(sandbox), "Changed", 1000, 800);
+  await group.fill();
+  await group.use(1000);
+  await group.use(SNAPSHOT_AFTER_ENTRIES - 4);
+  expect((await group.wake()).rowsRead).toBeLessThanOrEqual(3000);
+});
