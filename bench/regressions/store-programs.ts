@@ -1,11 +1,17 @@
 import assert from "node:assert/strict";
 import type { Client } from "../../shared/client/client.ts";
+import type { Delays, Role } from "../virtual/cluster.ts";
 import { VirtualCluster } from "../virtual/cluster.ts";
 import { now, sleep } from "../virtual/time.ts";
 import type { Program, Waits } from "./program.ts";
 import { inParallel } from "./program.ts";
 
-const FAR_ROUND_TRIP_MS = 70;
+const ROLES = ["Leader", "Follower"] as const;
+const PLACES: Readonly<Record<string, Delays>> = { nearby: {}, "70 ms": { roundTripMs: 70 } };
+const BULK_PLACES: Readonly<Record<string, Delays>> = {
+  "150 ms": { roundTripMs: 150 },
+  "syncs of 200 ms": { syncMs: 200 },
+};
 /** Long enough for keys to expire, and for the nodes to flush their applied changes. */
 const SETTLE_MS = 1500;
 /** The second program pauses this long after each put. */
@@ -92,26 +98,41 @@ const WORKLOADS: readonly Workload[] = [
   },
 ];
 
-/** Every workload, through the leader and a follower, nearby and far, alone and beside a second program. */
-export const STORE_PROGRAMS: readonly Program[] = WORKLOADS.flatMap((workload) =>
-  (["Leader", "Follower"] as const).flatMap((role) =>
-    [false, true].flatMap((isFar) =>
-      [false, true].map((isShared) => programOf(workload, role, isFar, isShared)),
+/** Loads that are too large for a node to accept at once. */
+const BULK_LOADS: readonly Workload[] = [
+  {
+    name: "Bulk keys",
+    run: (client) => inParallel(40, 40, () => putAll(client, 4000, (number) => `key/${number}`)),
+  },
+  {
+    name: "Bulk values",
+    run: (client) => inParallel(48, 48, (number) => client.put(`file/${number}`, "v".repeat(1_000_000))),
+  },
+];
+
+export const STORE_PROGRAMS: readonly Program[] = [
+  ...WORKLOADS.flatMap((workload) => variantsOf(workload, PLACES, [false, true])),
+  ...BULK_LOADS.flatMap((workload) => variantsOf(workload, BULK_PLACES, [true])),
+];
+
+function variantsOf(workload: Workload, places: typeof PLACES, sharing: readonly boolean[]): Program[] {
+  return ROLES.flatMap((role) =>
+    Object.entries(places).flatMap((place) =>
+      sharing.map((isShared) => programOf(workload, role, place, isShared)),
     ),
-  ),
-);
+  );
+}
 
 function programOf(
   workload: Workload,
-  role: "Leader" | "Follower",
-  isFar: boolean,
+  role: Role,
+  [place, delays]: [string, Delays],
   isShared: boolean,
 ): Program {
-  const distance = isFar ? `${FAR_ROUND_TRIP_MS} ms` : "nearby";
   return {
-    name: [workload.name, role.toLowerCase(), distance, isShared ? "beside puts" : "alone"].join(", "),
+    name: [workload.name, role.toLowerCase(), place, isShared ? "beside puts" : "alone"].join(", "),
     async prepare(product) {
-      const cluster = new VirtualCluster(product, isFar ? FAR_ROUND_TRIP_MS : undefined);
+      const cluster = new VirtualCluster(product, delays);
       await cluster.start();
       const [client, neighbor] = [cluster.client(role), cluster.client(role)];
       // A client's first call also learns the node's clock and version.

@@ -17,7 +17,14 @@ const CONNECTION_LIMIT_MS = 60_000;
 
 const IDS = ["A", "B", "C"];
 
-type Role = "Leader" | "Follower";
+export type Role = "Leader" | "Follower";
+
+/** Both default to the times of one data center. */
+export interface Delays {
+  /** Between the nodes. Clients are always next to their node. */
+  readonly roundTripMs?: number;
+  readonly syncMs?: number;
+}
 
 const addressOf = (id: string): string => `http://${id.toLowerCase()}.example`;
 const defer = (task: () => void): void => after(TURN_MS, task);
@@ -31,12 +38,13 @@ export class VirtualCluster {
   readonly meter: Meter = new Meter();
   readonly #product: Product;
   readonly #roundTripMs: number;
+  readonly #syncMs: number | undefined;
   readonly #nodes = new Map<string, { readonly node: RaftNode; readonly store: KeyValueStore }>();
 
-  /** `roundTripMs` applies between the nodes. Clients are always next to their node. */
-  constructor(product: Product, roundTripMs: number = 2 * HOP_MS) {
+  constructor(product: Product, { roundTripMs = 2 * HOP_MS, syncMs }: Delays = {}) {
     this.#product = product;
     this.#roundTripMs = roundTripMs;
+    this.#syncMs = syncMs;
   }
 
   /** Resolves when the cluster has settled on a leader. */
@@ -126,7 +134,7 @@ export class VirtualCluster {
       fallbackAddress: () => addressOf(id),
       timings: product.defaultTimings,
       busyCommands: product.BUSY_COMMANDS,
-      storage: meteredStorage(this.#product, this.meter),
+      storage: meteredStorage(this.#product, this.meter, this.#syncMs),
       stateMachine: store,
       host,
       recorder: new Recorder({ clock: host.clock, release: product.RELEASE, onRecord: () => undefined }),

@@ -18,7 +18,7 @@ export class Meter {
 }
 
 /** Returns the product's storage on an in-memory database. Its syncs take virtual time, and `meter` counts its use. */
-export function meteredStorage(product: Product, meter: Meter): SqliteStorage {
+export function meteredStorage(product: Product, meter: Meter, syncMs: number = SYNC_MS): SqliteStorage {
   return new (class extends product.SqliteStorage {
     #commits = 0;
     #syncedCommits = 0;
@@ -26,7 +26,7 @@ export function meteredStorage(product: Product, meter: Meter): SqliteStorage {
     async sync(): Promise<void> {
       const commits = this.#commits;
       if (commits === this.#syncedCommits) return;
-      await sleep(SYNC_MS);
+      await sleep(syncMs);
       this.#syncedCommits = commits;
     }
 
