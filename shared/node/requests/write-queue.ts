@@ -22,8 +22,8 @@ type WriteQueueContext = Uses<"applier" | "busyMs" | "clock" | "options" | "sche
 const BYTES_PER_CHANGE = 1024;
 /** The typical size of an operation in a batch. */
 const BYTES_PER_OPERATION = 64;
-/** Parsing this many bytes takes a few milliseconds. The window alone would not bound that, because a write may be refused. */
-const PARSED_BYTES_PER_TURN = 128 << 10;
+/** Parsing this many bytes takes about 10 ms. The window alone would not bound that, because a write may be refused. */
+const PARSED_BYTES_PER_TURN = 512 << 10;
 /** For this long after an accepted write has timed out, the node counts as overloaded. */
 const OVERLOAD_MS = 10_000;
 

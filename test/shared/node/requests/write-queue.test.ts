@@ -294,10 +294,10 @@ test("a waiting batch is not parsed, and refused batches are parsed in separate 
   const turns: number[] = [];
   const { parse } = JSON;
   vi.spyOn(JSON, "parse").mockImplementation((text, reviver) => {
-    if (text.length > 300_000) turns.push(leader.turns);
+    if (text.length > 600_000) turns.push(leader.turns);
     return parse(text, reviver);
   });
-  const malformed = times(3, () => send(leader, ["POST", "/v1/kv", `{"ops":"${"v".repeat(300_000)}"}`]));
+  const malformed = times(3, () => send(leader, ["POST", "/v1/kv", `{"ops":"${"v".repeat(600_000)}"}`]));
   await world.run(50);
   expect(turns).toEqual([]);
   expect(await statuses(world, malformed)).toEqual([400, 400, 400]);

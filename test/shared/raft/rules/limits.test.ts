@@ -35,6 +35,17 @@ describe("the in-flight window", () => {
     expect(sent(node.timeout(), "AppendEntries", "A")).toMatchObject([{ prevLogIndex: 2, leaderCommit: 2 }]);
   });
 
+  test.for([
+    [1, ["2: 3..3"]],
+    [100_000, ["2: 3..3", "2"]],
+  ] as const)("an entry of %i bytes stands in for a heartbeat only if it is small", ([size, messages]) => {
+    const node = leader();
+    node.now += node.raft.settings.heartbeatMs;
+    expect(appends(node.step({ type: "deadline" }, { type: "propose", proposals: [{ size }] }))).toEqual(
+      messages,
+    );
+  });
+
   test("only one message is in flight while the leader probes for the matching index", () => {
     const node = leader({ commit: 1, settings: { maxMessageEntries: 1 } }, false);
     expect(appends(node.propose(3))).toEqual([]);

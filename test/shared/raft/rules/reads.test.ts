@@ -69,16 +69,6 @@ test("a read's heartbeat round is piggybacked on entries that are being sent any
   expect(sent(work, "AppendEntries", "A")).toMatchObject([{ round: 2, range: { first: 3, last: 3 } }]);
 });
 
-test("a heartbeat round is also sent by itself if the entries that carry it are large", () => {
-  const node = leader();
-  const large = { type: "propose", proposals: [{ size: 100_000 }] } as const;
-  expect(sent(node.step(read(1), large), "AppendEntries", "A")).toMatchObject([
-    { round: 2, range: { first: 3, last: 3 } },
-    { round: 2, range: { first: 3, last: 2 } },
-  ]);
-  expect(sent(node.step(large), "AppendEntries", "A")).toHaveLength(1);
-});
-
 test("the read index is the commit index at the read's arrival, not at its confirmation", () => {
   const node = leader();
   node.step(read(1));
