@@ -40,7 +40,7 @@ describe("the in-flight window", () => {
     [100_000, ["2: 3..3", "2"]],
   ] as const)("an entry of %i bytes stands in for a heartbeat only if it is small", ([size, messages]) => {
     const node = leader();
-    node.now += node.raft.settings.heartbeatMs;
+    node.now += node.core.settings.heartbeatMs;
     expect(appends(node.step({ type: "deadline" }, { type: "propose", proposals: [{ size }] }))).toEqual(
       messages,
     );
