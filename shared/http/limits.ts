@@ -7,8 +7,11 @@ import type { HttpRequest } from "./request.ts";
  * into one RPC between nodes.
  */
 export const CLIENT_BODY_LIMIT_BYTES = 1_048_576;
-/** A client's body of this size is not read if the node has no room for its command. Smaller ones cost little. */
-export const LARGE_BODY_BYTES = 65_536;
+/**
+ * A client's body of this size is not read if the node has no room for its command. The body of a small write is shorter, even
+ * if JSON escapes each of its bytes.
+ */
+export const LARGE_BODY_BYTES = 100 << 10;
 /** The limit for the Raft routes, which carry batches of entries. */
 export const RAFT_BODY_LIMIT_BYTES = 16 * 1_048_576;
 

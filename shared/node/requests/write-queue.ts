@@ -24,7 +24,7 @@ const BYTES_PER_CHANGE = 1024;
 const BYTES_PER_OPERATION = 64;
 /** Parsing this many bytes takes about 10 ms. The window alone would not bound that, because a write may be refused. */
 const PARSED_BYTES_PER_TURN = 512 << 10;
-/** For this long after an accepted write has timed out, the node counts as overloaded. */
+/** For this long after an accepted write has timed out, having spent most of its time in the queue, the node is overloaded. */
 const OVERLOAD_MS = 10_000;
 
 export interface QueuedWrite {
@@ -116,7 +116,11 @@ export class WriteQueue {
   }
 
   /** Counts a large command that has left the queue against the window, until it has an outcome. */
-  track(command: Command, timeoutMs: number, outcome: Promise<CommandOutcome>): Promise<CommandOutcome> {
+  track(
+    command: Command,
+    { timeoutMs, waitedMs = 0 }: RequestOptions,
+    outcome: Promise<CommandOutcome>,
+  ): Promise<CommandOutcome> {
     const { length } = command.bytes;
     const changes = this.#store?.changesIn(command, MAX_KEYS_PER_PREFIX) ?? length / BYTES_PER_OPERATION;
     const cost = changes + Math.ceil(length / BYTES_PER_CHANGE);
@@ -126,7 +130,7 @@ export class WriteQueue {
       this.#bytesInFlight -= length;
       const moment = this.#moment;
       this.#window.end(inFlight, moment, hasSucceeded);
-      if (!hasSucceeded && moment.now >= inFlight.now + timeoutMs)
+      if (!hasSucceeded && waitedMs > timeoutMs && moment.now >= inFlight.now + timeoutMs)
         this.#overloadedUntil = moment.now + OVERLOAD_MS;
       if (this.#line.size > 0) this.#context.schedule();
     };
@@ -198,7 +202,8 @@ export class WriteQueue {
 
   #start(write: WaitingWrite, now: number): void {
     this.#remove(write);
-    const options = { ...write.options, timeoutMs: Math.max(1, write.deadline - now), hasWaited: true };
+    const timeoutMs = Math.max(1, write.deadline - now);
+    const options = { ...write.options, timeoutMs, waitedMs: write.options.timeoutMs - timeoutMs };
     write.resolve(new Promise((resolve) => resolve(write.start(options))));
   }
 

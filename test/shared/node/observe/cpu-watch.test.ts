@@ -55,6 +55,18 @@ describe("a leader that has had long turns", () => {
     expect(leader.status).toMatchObject({ state: "Leader", term });
   });
 
+  test("reports the age of its contact with the majority, once that may have replaced it", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    await world.run(300);
+    expect(leader.node.leaderContactMs()).toBe(0);
+    world.isolate(leader);
+    await stall(world, leader, 450);
+    await world.run(2 * ELECTION_TIMEOUT_MS);
+    expect(leader.leads).toBe(true);
+    expect(leader.node.leaderContactMs()).toBeGreaterThan(2 * ELECTION_TIMEOUT_MS);
+  });
+
   test("keeps leading while its followers have such turns too", async () => {
     const world = await cluster();
     const { leader, followers } = world;

@@ -7,6 +7,7 @@ import type { NodeOptions } from "../../../../shared/node/node-options.ts";
 import { timeoutWithCall } from "../../../../shared/protocol/call-id.ts";
 import { DESTROY_SESSION_JSON } from "../../../../shared/protocol/lock-requests.ts";
 import type { Machine } from "../../../support/virtual/machine.ts";
+import { compaction, write as writeKeys } from "../../../support/virtual/short-logs.ts";
 import { Waiting } from "../../../support/virtual/waiting.ts";
 import { isCaughtUp, World } from "../../../support/virtual/world.ts";
 
@@ -61,7 +62,10 @@ function send(
   const request = {
     method,
     url,
-    headers: new Headers(type === undefined ? {} : { "content-type": type }),
+    headers: new Headers({
+      "content-length": String(Buffer.byteLength(text)),
+      ...(type && { "content-type": type }),
+    }),
     body: Buffer.from(text),
     connection,
   };
@@ -76,8 +80,8 @@ async function statuses(world: World, replies: readonly Waiting<Response>[]): Pr
 const answered = (replies: readonly Waiting<Response>[]) =>
   replies.filter(({ isPending }) => !isPending).length;
 const storedAt = ({ store }: Machine) => Buffer.from(store.get("k0")?.value ?? []).toString();
-const withCall = (ms: number) =>
-  timeoutWithCall(ms, { id: `${"a".repeat(16)}-1700000060000`, until: 1_700_000_060_000 });
+const withCall = (ms: number, name = "a") =>
+  timeoutWithCall(ms, { id: `${name.repeat(16)}-1700000060000`, until: 1_700_000_060_000 });
 
 describe.for(["leader", "follower"])("at the %s", (role) => {
   const nodeOf = (world: World) => (role === "leader" ? world.leader : world.followers[0]!);
@@ -232,6 +236,31 @@ test("a full queue refuses large writes, but no small ones", async () => {
   expect(await statuses(world, load)).toEqual([200, 200, 200, 200, 429, 429]);
 });
 
+test("a full queue refuses neither a small write with a long body, nor the retry of an applied write", async () => {
+  const world = await start({ maxWaitingBytes: 500_000 });
+  const large = put("v".repeat(120_000));
+  const sendOnce = () => send(world.leader, large, { timeout: withCall(60_000) });
+  await statuses(world, [sendOnce()]);
+  times(4, () => send(world.leader, large));
+  await world.run(10);
+  const escaped = batch(1, "\u0001".repeat(16_000));
+  const replies = [send(world.leader, large), sendOnce(), send(world.leader, escaped)];
+  expect(await statuses(world, replies)).toEqual([429, 200, 200]);
+});
+
+test("one client's short timeout during an outage does not cost the others their waiting writes", async () => {
+  const world = await start({ writeQueueLimits: { ...DEFAULT_WRITE_QUEUE_LIMITS, firstWindow: 60 } });
+  for (const machine of world.machines) machine.syncMs = 2;
+  const follower = world.followers[0]!;
+  const impatient = send(follower, LARGE, { timeout: "1s" });
+  const load = times(20, () => send(follower, LARGE, { timeout: "5s" }));
+  await world.run(0.5);
+  world.isolate(follower);
+  await world.run(2600);
+  world.heal();
+  expect(await statuses(world, [impatient, ...load])).toEqual([503, ...times(20, () => 200)]);
+});
+
 test("large writes in flight leave room for small ones", async () => {
   const world = await start({ maxWaitingBytes: 100_000, writeQueueLimits: DEFAULT_WRITE_QUEUE_LIMITS });
   const load = times(4, () => send(world.leader, put("v".repeat(24_000))));
@@ -266,6 +295,33 @@ test("waiting writes fail with the outcome none when their node stops", async ()
   void follower.node.stop();
   expect(await statuses(world, load)).toEqual([200, ...times(19, () => 503)]);
   expect(await load[19]!.value.json()).toMatchObject({ code: "stopping", outcome: "none" });
+});
+
+test("a follower that installs a snapshot answers its waiting writes, and their retries take effect once", async () => {
+  const world = await start({ compaction });
+  for (const machine of world.machines) machine.syncMs = 1;
+  const follower = world.followers[0]!;
+  world.isolate(follower);
+  await writeKeys(world, 30);
+  await world.run(2 * compaction.followerPatienceMs);
+  await writeKeys(world, 30);
+  const keys = times(4, String);
+  const sendAll = () =>
+    keys.map((key) => send(follower, put("v".repeat(20_000), key), { timeout: withCall(60_000, key) }));
+  const versions = ({ store }: Machine) => keys.map((key) => store.get(key)?.version);
+  follower.syncMs = 100;
+  world.heal();
+  await world.until(() => follower.eventsOf("snapshot-begun").length > 0);
+  const load = sendAll();
+  await world.until(() => follower.eventsOf("snapshot-taken").length > 0);
+  expect(answered(load)).toBe(4);
+  expect(await Promise.all(load.map(({ value }) => value.json()))).toMatchObject(
+    ["unknown", "none", "none", "none"].map((outcome) => ({ code: "stopping", outcome })),
+  );
+  await world.until(() => isCaughtUp(world, follower));
+  expect(versions(world.leader)).toEqual([1, undefined, undefined, undefined]);
+  expect(await statuses(world, sendAll())).toEqual([200, 200, 200, 200]);
+  expect(versions(follower)).toEqual([1, 1, 1, 1]);
 });
 
 test("without a leader, a waiting write fails with no-leader, and the queue moves again afterwards", async () => {
