@@ -25,6 +25,7 @@ import { runWithDepth } from "./depth-context.ts";
 import { Failures } from "./failures.ts";
 import { withGroupAdvice } from "./group-advice.ts";
 import type { EdgeIdentity } from "./identity.ts";
+import { LeaderLoss } from "./leader-loss.ts";
 import { keepLearnedName } from "./name.ts";
 import { openingSlices } from "./opening-slices.ts";
 import type { ProgramRoutes, RunningEdgeNode, RunningNodeParts } from "./running-node.ts";
@@ -275,6 +276,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
         alarm: alarm && ((node) => runWithDepth(this.#alarm.requestDepth, () => alarm(node))),
         requestDepth: this.#alarm.requestDepth,
         ...start,
+        leaderLoss: identity.group === undefined ? new LeaderLoss(this.#state.storage) : undefined,
         whileOpening,
         onQuiet: () => this.#recordQuietOrRunning(),
         onAlarmReason: (reason) => this.#followAlarmReason(reason),

@@ -1,16 +1,18 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { NodeApi, NodeStatus } from "../../shared/node/api.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
+import type { LeaderOperations } from "./leader-wait.ts";
 
 /**
  * Wraps a node, so that its responses show addresses that the client can use. `show` rewrites the addresses in a text,
  * replacing the stored placeholder with the Worker's URL. `problemsOf` adds lines to the node's status for problems that
- * only the host can detect.
+ * only the host can detect. `operations` may stand between the caller and the node.
  */
 export function presented(
   node: RaftNode,
   show: (text: string) => string,
   problemsOf: (raft: NodeStatus["raft"]) => readonly string[],
+  operations: LeaderOperations = node,
 ): NodeApi {
   const showOrNull = (address: string | null) => (address === null ? null : show(address));
   const withShownAddress = <Node extends { readonly address: string }>(one: Node) => ({
@@ -26,9 +28,9 @@ export function presented(
     get clusterId() {
       return node.clusterId;
     },
-    execute: (schema, bytes, options) => node.execute(schema, bytes, options).catch(explain),
-    read: (options) => node.read(options).catch(explain),
-    renew: (timer, options) => node.renew(timer, options).catch(explain),
+    execute: (schema, bytes, options) => operations.execute(schema, bytes, options).catch(explain),
+    read: (options) => operations.read(options).catch(explain),
+    renew: (timer, options) => operations.renew(timer, options).catch(explain),
     timeLeftMs: (timer) => node.timeLeftMs(timer),
     leaderContactMs: () => node.leaderContactMs(),
     wait: (subscribe, options) => node.wait(subscribe, options),
@@ -39,14 +41,14 @@ export function presented(
         return explain(error);
       }
     },
-    backup: (options) => node.backup(options).catch(explain),
+    backup: (options) => operations.backup(options).catch(explain),
     exchange: (body) => node.exchange(body),
     single: (type, body) => node.single(type, body),
     status: (logLimit) => shown(node.status(logLimit)),
     lazyStatus: (logLimit) => shown(node.lazyStatus(logLimit)),
     summarizedStatus: (logLimit, summarize) => shown(node.summarizedStatus(logLimit, summarize)),
     members: async (remove, timeoutMs) => {
-      const members = await node.members(remove, timeoutMs).catch(explain);
+      const members = await operations.members(remove, timeoutMs).catch(explain);
       return members.map(withShownAddress);
     },
     observe: (seen) => node.observe(seen),

@@ -8,14 +8,21 @@ import { fieldsOf } from "../../shared/util/json.ts";
 import type { ConfiguredNode } from "../config/config.ts";
 import { badConfiguration } from "../config/config.ts";
 import { LEADER_LOOKUP_MS } from "../config/defaults.ts";
-import { HEDGE_HEADER, LEADER_HEADER, NOT_RUNNING_HEADER } from "../http/headers.ts";
+import {
+  HEDGE_HEADER,
+  LEADER_HEADER,
+  LEADER_WAIT_HEADER,
+  LEADERLESS_HEADER,
+  NOT_RUNNING_HEADER,
+} from "../http/headers.ts";
 import { bare, discard, readReply } from "../http/replies.ts";
 import { isRead } from "../http/requests.ts";
 import { logFailedRequest } from "../platform/platform-log.ts";
 import { withTimeout } from "../platform/with-timeout.ts";
 import { isGatewayError } from "./gateway-error.ts";
+import { LeaderSearch } from "./leader-search.ts";
 import { NodeChoice } from "./node-choice.ts";
-import { dueMsOf, hedgeOf, repeatable } from "./resending.ts";
+import { dueMsOf, hedgeOf, isBuiltIn, repeatable } from "./resending.ts";
 import type { SilenceWatch } from "./silence.ts";
 import { SilenceError, unlessSilent } from "./silence.ts";
 
@@ -29,6 +36,8 @@ interface NodeResponse {
   readonly response: Response;
   /** Whether another node may be tried after this response. */
   readonly retry: FrontRetry;
+  /** Set if `node` has not executed the request, because it knows no leader. `timeoutMs` is null if it used up the timeout. */
+  readonly leaderless?: { readonly node: ConfiguredNode; readonly timeoutMs: number | null };
 }
 
 /**
@@ -66,6 +75,9 @@ export class NodeFailover {
     const isRunning = !response.headers.has(NOT_RUNNING_HEADER);
     this.#record(node, isRunning && response.status !== 503);
     this.#choice.recordLeader(node.id, response.headers.get(LEADER_HEADER), Date.now());
+    const timeoutMs = Number(response.headers.get(LEADERLESS_HEADER));
+    if (isRunning && timeoutMs > 0)
+      return { response: bare(response), retry: "no", leaderless: { node, timeoutMs } };
     return { response: bare(response), retry: isRunning ? "no" : "yes" };
   }
 
@@ -76,6 +88,15 @@ export class NodeFailover {
   async #readExternal(node: ConfiguredNode, request: Request, response: Response): Promise<NodeResponse> {
     const verdict = await isGatewayError(request, response);
     this.#record(node, verdict === "no" && response.status !== 503);
+    if (verdict === "no" && response.status === 503 && request.headers.has(LEADER_WAIT_HEADER)) {
+      const { answer, problem } = await readReply(response);
+      const isLeaderless = problem?.code === "no-leader" && problem.outcome === "none";
+      return {
+        response: answer,
+        retry: "no",
+        ...(isLeaderless && { leaderless: { node, timeoutMs: null } }),
+      };
+    }
     if (verdict !== "yes") return { response, retry: verdict === "no" ? "no" : "ifRepeatable" };
     response.body?.cancel().catch(() => undefined);
     throw unreachable(node.id, new Error(`a gateway responded with status ${response.status}`));
@@ -94,9 +115,40 @@ export class NodeFailover {
     const repeat = await repeatable(request);
     if (!isRead(request)) await this.#recheckExternalLeader();
     const nodes = this.#chooseNodes();
-    const asked =
-      repeat === null ? this.#askInOrder(nodes.slice(0, 1), () => request) : this.#askInOrder(nodes, repeat);
-    return (await asked).response;
+    if (repeat === null) return (await this.#askInOrder(nodes.slice(0, 1), () => request)).response;
+    if (!isBuiltIn(request)) return (await this.#askInOrder(nodes, repeat)).response;
+    return await this.#searchLeader(nodes, repeat);
+  }
+
+  /** A node that knows no leader may only be cut off. The request then moves to a healthy node, as soon as there is one. */
+  async #searchLeader(nodes: readonly ConfiguredNode[], copy: () => Request): Promise<Response> {
+    const search = new LeaderSearch(copy);
+    const startingAt = (first: ConfiguredNode) => [first, ...nodes.filter((node) => node !== first)];
+    let { response, leaderless } = await this.#askInOrder(nodes, search.next);
+    while (leaderless !== undefined) {
+      const { node, timeoutMs } = leaderless;
+      if (timeoutMs !== null) search.recordRefusal(timeoutMs);
+      const healthy = await this.#findHealthy(startingAt(node).slice(1), search.lookupMs);
+      // An external node does not return a request early, so the one attempt after it gets a whole timeout.
+      if (timeoutMs === null)
+        return healthy === undefined
+          ? response
+          : (await this.#askInOrder(startingAt(healthy), copy)).response;
+      discard(response);
+      ({ response, leaderless } = await this.#askInOrder(startingAt(healthy ?? node), search.next));
+    }
+    return response;
+  }
+
+  /** Resolves with the first of these nodes to say that it is healthy, if one does in time. */
+  async #findHealthy(
+    nodes: readonly ConfiguredNode[],
+    withinMs: number,
+  ): Promise<ConfiguredNode | undefined> {
+    const found = Promise.withResolvers<ConfiguredNode | undefined>();
+    const probes = nodes.map(async (node) => (await this.#isHealthy(node)) && found.resolve(node));
+    void Promise.all(probes).then(() => found.resolve(undefined));
+    return await withTimeout(withinMs, found.promise);
   }
 
   async #askInOrder(

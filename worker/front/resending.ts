@@ -6,7 +6,7 @@ import { parametersOf, timeoutMs } from "../../shared/http/parameters.ts";
 import { OBJECT_PATH, POLL_MS } from "../../shared/protocol/object-calls.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { drain, drainingHost } from "../http/drain.ts";
-import { HEDGE_FOR_STORE, HEDGE_HEADER } from "../http/headers.ts";
+import { HEDGE_FOR_STORE, HEDGE_HEADER, LEADER_WAIT_HEADER } from "../http/headers.ts";
 import { isRead, waitOf, withParameters } from "../http/requests.ts";
 
 /** Which requests to a cluster may be sent to a second node, and when. */
@@ -18,6 +18,13 @@ const KEYED_WRITES =
   /^\/(command|client|client_command|v1\/(kv(\/.*)?|txn|session\/(destroy|renew)\/.*|object\/.*))\/?$/;
 /** The routes at which the body decides whether the request writes. */
 const READS_IN_BODY = /^\/(command|client|client_command|v1\/txn)$/;
+const UNKEYED_WRITES = /^\/v1\/(session\/create|members\/.*)\/?$/;
+
+/** Whether the request's path is that of a built-in route. */
+export function isBuiltIn(request: Request): boolean {
+  const { pathname } = new URL(request.url);
+  return BUILT_IN_READS.test(pathname) || KEYED_WRITES.test(pathname) || UNKEYED_WRITES.test(pathname);
+}
 
 /** Whether the request's URL shows that it is safe to execute twice. */
 function isIdempotent(request: Request): boolean {
@@ -56,6 +63,8 @@ export async function hedgeOf(copy: () => Request): Promise<(() => Request) | nu
   return () => {
     const hedge = new Request(url, copy());
     hedge.headers.set(HEDGE_HEADER, needsStore ? HEDGE_FOR_STORE : "1");
+    // The others may first have to replace the silent node as their leader.
+    hedge.headers.delete(LEADER_WAIT_HEADER);
     return hedge;
   };
 }
@@ -85,8 +94,8 @@ export async function repeatable(request: Request): Promise<(() => Request) | nu
   } else if (request.body !== null) {
     // Inside the Worker, the client library's requests have no length. They all have a timeout.
     const { pathname, searchParams } = new URL(url);
-    const isBuiltIn = isIdempotent(request) || (READS_IN_BODY.test(pathname) && searchParams.has("timeout"));
-    const length = Number(headers.get("content-length") ?? (isBuiltIn ? 0 : Number.NaN));
+    const isOfClient = isIdempotent(request) || (READS_IN_BODY.test(pathname) && searchParams.has("timeout"));
+    const length = Number(headers.get("content-length") ?? (isOfClient ? 0 : Number.NaN));
     if (!(length <= CLIENT_BODY_LIMIT_BYTES)) return null;
     body = (await drainingHost.readBody(request, CLIENT_BODY_LIMIT_BYTES)) as BodyInit;
   }

@@ -31,3 +31,8 @@ export const DEPTH_HEADER = "raft-lite-depth";
 export const HEDGE_HEADER = "raft-lite-hedge";
 /** That header's value on a request that only the key-value store is known not to write for. */
 export const HEDGE_FOR_STORE = "store";
+
+/** On a request: if the node knows no leader, it waits at most this many milliseconds for one, and then refuses the request. */
+export const LEADER_WAIT_HEADER = "raft-lite-leader-wait";
+/** On a reply: the request was refused for that reason, and was not executed. The value is its timeout in milliseconds. */
+export const LEADERLESS_HEADER = "raft-lite-leaderless";

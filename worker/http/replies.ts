@@ -4,7 +4,7 @@ import { PROBLEM_TYPE } from "../../shared/http/reply.ts";
 import { TIME_HEADER } from "../../shared/protocol/call-id.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import type { PlatformSocket } from "../platform/platform-types.ts";
-import { LEADER_HEADER, NOT_RUNNING_HEADER } from "./headers.ts";
+import { LEADER_HEADER, LEADERLESS_HEADER, NOT_RUNNING_HEADER } from "./headers.ts";
 
 /**
  * Reads what a member's response means for failover. An error's body is read at once, because failover depends on its content, and
@@ -33,6 +33,7 @@ export async function readReply(given: Response): Promise<MemberReply<Response>>
 export function bare(reply: Response, body: BodyInit | null = reply.body): Response {
   const copy = new Response(body, reply);
   copy.headers.delete(LEADER_HEADER);
+  copy.headers.delete(LEADERLESS_HEADER);
   copy.headers.delete(NOT_RUNNING_HEADER);
   return copy;
 }

@@ -22,6 +22,8 @@ export class VirtualPlatform {
   ) => object;
   /** The id of the member whose calls, incoming and outgoing, never settle. They also ignore their signals. */
   silent: string | null = null;
+  /** The members whose calls to and from other members never settle. The Worker still reaches them. */
+  readonly cutOff = new Set<string>();
   /** The one-way delay between two regions. */
   latencyMs = 40;
   /** The Worker's calls, such as "A fetch". */
@@ -86,7 +88,8 @@ export class VirtualPlatform {
     const to = name[0]!;
     const travel = async () => {
       await pause(this.latencyMs);
-      if (this.silent === from || this.silent === to) await new Promise(() => undefined);
+      const isCut = from !== "Worker" && (this.cutOff.has(from) || this.cutOff.has(to));
+      if (isCut || this.silent === from || this.silent === to) await new Promise(() => undefined);
     };
     if (from === "Worker") this.calls.push(`${to} ${method}`);
     const sent = method === "fetch" ? args : structuredClone(args);

@@ -135,3 +135,16 @@ it("reads at a machine do not call the Durable Object", async () => {
   await cluster.ask("GET");
   expect([cluster.asked, cluster.lookUp.mock.calls]).toEqual([["B"], []]);
 });
+
+describe("a machine that finds no leader", () => {
+  it.each([
+    ["none", "/v1/kv/k", ["B", "A"]],
+    ["unknown", "/v1/kv/k", ["B"]],
+    ["none", "/tally", ["B"]],
+  ])("with the outcome %s, a write to %s reaches %j", async (outcome, path, asked) => {
+    const cluster = await mixedFront();
+    cluster.atB = problem(503, { code: "no-leader", outcome });
+    expect((await cluster.ask("PUT", path)).status).toBe(asked.length === 2 ? 200 : 503);
+    expect(cluster.asked).toEqual(asked);
+  });
+});
