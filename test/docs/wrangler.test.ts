@@ -68,7 +68,13 @@ async function dryRun(settings: Settings, flags = "", before = "") {
   const cwd = mkdtempSync(join(tmpdir(), "raft-lite-"));
   try {
     writeFileSync(join(cwd, "wrangler.jsonc"), JSON.stringify(settings));
-    writeFileSync(join(cwd, "empty.js"), `export class ${classOf(settings)} {}\nexport default {};`);
+    writeFileSync(
+      join(cwd, "empty.js"),
+      [
+        ...settings.durable_objects!.bindings!.map(({ class_name }) => `export class ${class_name} {}`),
+        "export default {};",
+      ].join("\n"),
+    );
     const env = {
       ...process.env,
       NO_COLOR: "1",
@@ -102,4 +108,11 @@ test.concurrent.for([...guides, ...variants])(
 test("the first deployment of the operating page has a token", { tags: "long" }, async () => {
   const [, before, flags] = /```\n([^`]*?) *npx wrangler deploy(.*)\n/.exec(read(OPERATING))!;
   expect((await dryRun(cluster, flags, before)).stdout).toContain('env.RAFT_TOKEN ("(hidden)")');
+});
+
+test("a deployment from the checkout does not get the settings of .env", { tags: "long" }, async () => {
+  expect(read(".env")).toMatch(/^RAFT_CHAOS=1$/m);
+  const { stdout } = await dryRun(parse("toml", read("wrangler.toml")), "", `cp '${join(ROOT, ".env")}' .`);
+  expect(stdout).toContain("env.RAFT_NODES");
+  expect(stdout).not.toContain("RAFT_CHAOS");
 });

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { brotliDecompressSync } from "node:zlib";
 import { describe, expect } from "vitest";
+import { OFFLINE } from "../../support/edge/wrangler-dev.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
@@ -12,13 +13,6 @@ import { until } from "../../support/until.ts";
 /** Tests that `npm run dev`, which wraps wrangler, reports errors in one line and leaves no process behind. */
 
 const NODES = /^Nodes: .*\/A /;
-const OFFLINE = {
-  npm_config_offline: "true",
-  npm_config_update_notifier: "false",
-  WRANGLER_SEND_METRICS: "false",
-  WRANGLER_HIDE_BANNER: "true",
-  CLOUDFLARE_CF_FETCH_ENABLED: "false",
-};
 
 function dev(sandbox: Sandbox, port: number, state: string, env: NodeJS.ProcessEnv = {}): Running {
   const words = ["--port", String(port), "--persist-to", state];
