@@ -16,6 +16,7 @@ const TUTORIAL = "docs/start/first-object.md";
 const [firstWorker] = blocksOf(TUTORIAL, "ts") as [string];
 const [settings] = blocksOf(TUTORIAL, "jsonc") as [string];
 const [storesWorker, onNode] = blocksOf("docs/guides/groups.md", "ts") as [string, string];
+const BACKUPS = "docs/guides/object-backups.md";
 const TOKEN = "the-admins-token";
 
 const home = mkdtempSync(join(tmpdir(), "raft-lite-seats-"));
@@ -60,6 +61,16 @@ function bookAs(url: string, who: string, seat: string): string {
   shell(`curl -fs -c cookies ${url}/sign-in -d 'name=${who}&password=${who}-password'`);
   const { token } = JSON.parse(shell(`curl -fs -b cookies -X POST ${url}/token`));
   return shell(`curl -s ${url}/shows/friday -H 'authorization: Bearer ${token}' -d '{"seat":"${seat}"}'`);
+}
+
+/** The source files that a page prints, by the names in their first lines. */
+function filesOf(page: string): Record<string, string> {
+  return Object.fromEntries(
+    blocksOf(page, "ts").flatMap((block) => {
+      const name = /^\/\/ (\S+)\n/.exec(block)?.[1];
+      return name === undefined ? [] : [[name, block] as const];
+    }),
+  );
 }
 
 /** Writes one of the guide's Workers into a project folder, and type-checks it against the output of `wrangler types`. */
@@ -169,16 +180,11 @@ test("the tutorial's first Worker accepts a booking, and the seats example then 
 
 describe("the `defineObject` guide", () => {
   /** The guide's code blocks, keyed by the file name in each block's first line. */
-  const files = Object.fromEntries(
-    blocksOf("docs/guides/objects.md", "ts").flatMap((block) => {
-      const name = /^\/\/ (\S+)\n/.exec(block)?.[1];
-      return name === undefined ? [] : [[name, block] as const];
-    }),
-  );
+  const { "src/presence.ts": presence, ...files } = filesOf("docs/guides/objects.md");
   let folder: string;
 
   beforeAll(() => {
-    folder = guideProject("objects", files, blocksOf("docs/guides/objects.md", "jsonc")[0]!);
+    folder = guideProject("objects", files, blocksOf(BACKUPS, "jsonc")[0]!);
     const config = readFileSync(join(project, "vitest.config.ts"), "utf8");
     writeFileSync(join(folder, "vitest.config.ts"), config.replace("wrangler.toml", "wrangler.jsonc"));
   });
@@ -190,18 +196,61 @@ describe("the `defineObject` guide", () => {
     expect(shell("vitest run show.test", folder)).toMatch(/Tests +1 passed/);
   });
 
-  test("the guide's recipe backs up every group, and restores them from R2's list alone", () => {
-    const files = {
-      "src/index.ts": `import { shows } from "./backed-up-shows.ts";
-        export class Show extends shows.Member {}
-        export default {};`,
-      "src/backed-up-shows.ts": readFileSync(join(folder, "src/backed-up-shows.ts"), "utf8"),
-    };
-    const backups = guideProject("backups", files, blocksOf("docs/guides/objects.md", "jsonc")[0]!);
+  function backupProject(): string {
+    const backups = guideProject("backups", filesOf(BACKUPS), blocksOf(BACKUPS, "jsonc")[0]!);
     onTestFinished(() => rmSync(backups, { recursive: true, force: true }));
+    return backups;
+  }
+
+  test("the backup recipe backs up and restores groups, also when R2, an import or the alarm fails", () => {
+    const backups = backupProject();
     cpSync(join(folder, "vitest.config.ts"), join(backups, "vitest.config.ts"));
     cpSync(join(import.meta.dirname, "backup-recipe.txt"), join(backups, "test/backups.test.ts"));
-    expect(shell("vitest run", backups)).toMatch(/Tests +5 passed/);
+    expect(shell("vitest run", backups)).toMatch(/Tests +15 passed/);
+  });
+
+  test("the backup guide's curl commands reach its route for restores", async ({ sandbox }) => {
+    const [port] = await sandbox.ports(1);
+    const stop = await wranglerDev(sandbox, backupProject(), port!);
+    const [restore, undo] = blocksOf(BACKUPS, "sh").map((line) =>
+      shell(`URL=http://127.0.0.1:${port} ADMIN_TOKEN=${TOKEN}; ${line}`),
+    );
+    expect(restore).toContain("friday has no backup before 2027-01-04T09:00:00.000Z");
+    expect(undo).toContain("there is no backup friday/2027-01-04T09:30:02.530Z/undo");
+    await stop();
+  });
+
+  test("the guide's door tells its group who is there", async ({ sandbox }) => {
+    const config = JSON.parse(blocksOf(BACKUPS, "jsonc")[0]!);
+    const storage = config.exports.Show;
+    config.exports = { Room: storage, Door: storage };
+    config.durable_objects.bindings = [
+      { name: "ROOMS", class_name: "Room" },
+      { name: "DOORS", class_name: "Door" },
+    ];
+    const index = `import { env } from "cloudflare:workers";
+      import { rooms } from "./presence.ts";
+      export { Door, Room } from "./presence.ts";
+      export default {
+        fetch: async (request: Request) =>
+          request.headers.has("upgrade")
+            ? env.DOORS.getByName("lobby").fetch(request)
+            : Response.json(await rooms.getByName("lobby").present()),
+      };`;
+    const sources = { "src/index.ts": index, "src/presence.ts": presence! };
+    const site = guideProject("presence", sources, JSON.stringify(config));
+    onTestFinished(() => rmSync(site, { recursive: true, force: true }));
+    const [port] = await sandbox.ports(1);
+    const stop = await wranglerDev(sandbox, site, port!);
+    const isPresent = async (...names: string[]) =>
+      (await (await fetch(`http://127.0.0.1:${port}/`)).text()) === JSON.stringify(names);
+    const [ann, bob] = ["ann", "bob"].map((who) => new WebSocket(`ws://127.0.0.1:${port}/?who=${who}`));
+    await until("both are there", () => isPresent("ann", "bob"));
+    ann!.close();
+    await until("ann has left", () => isPresent("bob"));
+    bob!.close();
+    await until("the room is empty", () => isPresent());
+    await stop();
   });
 
   test("the example Worker in the `defineObject` guide reports a seat reservation over its WebSocket", async ({
