@@ -89,6 +89,13 @@ export class SequenceMap<Value> {
     return this.#floor;
   }
 
+  /** All values, in no particular order. */
+  values(): Value[] {
+    const values: Value[] = [];
+    for (const value of this.#values) if (value !== undefined) values.push(value);
+    return values;
+  }
+
   /** The matching values, in order of sequence. `isWanted` is called in no particular order. */
   select(isWanted: (value: Value) => boolean): Value[] {
     const wanted: number[] = [];
