@@ -239,7 +239,7 @@ export class NodeConditions {
       case "no-snapshot-space":
         return diskQuota.lackingForSnapshot === 0 ? null : lackingSpaceText(diskQuota.lackingForSnapshot);
       case "discovery":
-        return peers.directory.discovery.problem();
+        return peers.directory.problems.describe();
       case "no-leader":
         return raft.contactAt() === null ? "no leader is known" : null;
       case "contact-lost":
