@@ -1,15 +1,7 @@
 import type { ChildProcess } from "node:child_process";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import {
-  copyFileSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
@@ -50,7 +42,7 @@ beforeEach(() => {
   for (const folder of ["bin", "cli", "node_modules/.bin"]) {
     mkdirSync(join(home, folder), { recursive: true });
   }
-  copyFileSync(resolve("bin/raft-lite.js"), join(home, "bin/raft-lite.js"));
+  cpSync(resolve("bin"), join(home, "bin"), { recursive: true });
   writeFileSync(
     join(home, "package.json"),
     `{ "type": "module", "scripts": { "start": "node bin/raft-lite.js wait" } }`,
