@@ -18,11 +18,13 @@ describe.each(Object.entries(roles))("a %s in term 3", (_role, make) => {
     ["RequestVote of a leadership transfer", requestVote("A", 7, [9, 9], { leadershipTransfer: true })],
   ])("a node becomes a follower and adopts the higher term of an incoming %s", (_kind, message) => {
     const node = make();
-    const { trace, persist } = node.receive(message);
+    const { trace, persist, send } = node.receive(message);
     expect(node.view).toMatchObject({ role: "Follower", term: 7 });
     expect(trace).toContainEqual({ type: "term", term: 7 });
-    // The new term and the cleared vote become durable before the node sends any message of that term.
-    expect(persist?.hardState?.term).toBe(7);
+    // The new term and its vote become durable before the node sends any message of that term.
+    const votedFor = message.type === "RequestVote" ? "A" : null;
+    expect(persist?.hardState).toMatchObject({ term: 7, votedFor });
+    expect(send.filter((one) => "term" in one && one.term === 7)).toEqual([]);
   });
 
   test.each([
