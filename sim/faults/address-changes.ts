@@ -18,7 +18,8 @@ export class AddressChanges {
   readonly #cluster: SimulatedCluster;
   readonly #random: Random;
   #used = 0;
-  #hasMoved = false;
+  /** The one move of this run. */
+  #move: { readonly from: string; readonly to: string } | null = null;
 
   constructor(seed: number, cluster: SimulatedCluster) {
     this.#cluster = cluster;
@@ -75,21 +76,30 @@ export class AddressChanges {
   move(machine: SimulatedMachine): void {
     const { network, monitor, counts } = this.#cluster;
     if (
-      this.#hasMoved ||
+      this.#move !== null ||
       machine.options.runsAsDurableObject ||
       machine.process === null ||
       !this.#knowsAll(machine)
     )
       return;
     if (this.#cluster.machines.some((one) => this.#wouldLose(one, machine))) return;
-    this.#hasMoved = true;
     machine.crash(false);
     const from = machine.address;
     machine.address = this.unused();
+    this.#move = { from, to: machine.address };
     network.move(machine, from, machine.address, this.#random.pick(["closed", "silent"] as const));
     monitor.does(machine.id, "moves", machine.address);
     counts.add("members: moved");
     machine.start();
+  }
+
+  /**
+   * Returns a peer list as an operator writes it for a new node. That node first meets a moved member at its new address, so it
+   * sees no move, and would never dial around an old address in its list (docs/internals/bootstrap.md).
+   */
+  upToDate<Peer extends { readonly address: string }>(peers: readonly Peer[]): Peer[] {
+    const move = this.#move;
+    return peers.map((peer) => (peer.address === move?.from ? { ...peer, address: move.to } : peer));
   }
 
   /**

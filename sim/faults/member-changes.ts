@@ -237,7 +237,7 @@ export class MemberChanges {
     const drift = { rate: random.between(0.98, 1.02), offsetMs: random.between(-10_000, 10_000) };
     const options = {
       ...random.pick(machines).options,
-      ...(old && { peers: old.options.peers }),
+      ...(old && { peers: this.addresses.upToDate(old.options.peers) }),
       id,
       address,
       advertise: random.chance(0.3) ? address : null,
