@@ -58,7 +58,8 @@ export class LeaderWait implements LeaderOperations {
   async #wait(timeoutMs: number): Promise<number> {
     const node = this.#node;
     const start = Date.now();
-    const waitMs = Math.min(this.#waitMs, timeoutMs / 2);
+    // The first election takes longer, because it also creates the other Durable Objects.
+    const waitMs = node.clusterId === null ? timeoutMs / 2 : Math.min(this.#waitMs, timeoutMs / 2);
     while (node.leader === null && !node.isOutside) {
       if (Date.now() - start >= waitMs) {
         this.#refusedTimeoutMs = timeoutMs;

@@ -46,6 +46,7 @@ export class LeaderSearch {
     const leftMs = this.#leftMs;
     const request = this.#timeoutMs === undefined ? this.#copy() : withTimeLeft(this.#copy(), leftMs);
     if (leftMs >= MIN_SEARCH_MS) request.headers.set(LEADER_WAIT_HEADER, String(this.#waitMs));
+    else request.headers.delete(LEADER_WAIT_HEADER);
     return request;
   };
 }

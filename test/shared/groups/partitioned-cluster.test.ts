@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { createRaftObject, createRaftWorker } from "../../../exports/worker.ts";
 import { createCallId, timeoutWithCall } from "../../../shared/protocol/call-id.ts";
+import { LEADER_WAIT_HEADER } from "../../../worker/http/headers.ts";
 import { pause, VirtualPlatform } from "../../support/virtual/platform.ts";
 
 /** How a Worker finds the leader of its cluster if a node is cut off from the others, but not from the Worker. */
@@ -10,23 +11,24 @@ class Base {}
 /** Starts a cluster, and cuts these nodes off. Every request comes from a new isolate, which asks A first. */
 async function start(cutOff: string, forMs = 12_000) {
   const platform = new VirtualPlatform();
-  const runs: string[] = [];
   platform.Class = createRaftObject(Base, {
     async fetch(_, node) {
-      runs.push(node.id);
       await node.read(() => undefined);
       return new Response(node.id);
     },
   });
-  async function send(method: string, path: string, body?: string) {
-    const headers = body === undefined ? {} : { "content-length": String(body.length) };
+  async function send(method: string, path: string, body?: string, more = {}) {
+    const headers = { ...more, ...(body !== undefined && { "content-length": String(body.length) }) };
     const request = new Request(`http://h${path}`, { method, headers, body: body ?? null });
     const startedAt = Date.now();
     const response = await createRaftWorker({ routes: ["own"] }).fetch(request, platform.env);
     return { status: response.status, ms: Date.now() - startedAt, text: await response.text(), response };
   }
   await platform.run(async () => {
+    platform.latencyMs = 150;
     await send("PUT", "/v1/kv/x?timeout=30s", "1");
+    expect(platform.calls, "the calls of a first start in distant regions").toEqual(["A fetch"]);
+    platform.latencyMs = 40;
     await pause(1000);
     for (const id of cutOff) platform.cutOff.add(id);
     // Requests keep the nodes awake, so that they notice the partition.
@@ -34,7 +36,7 @@ async function start(cutOff: string, forMs = 12_000) {
   });
   platform.calls.length = 0;
   const ask = (...request: Parameters<typeof send>) => platform.run(() => send(...request));
-  return { platform, runs, ask };
+  return { platform, ask };
 }
 
 describe("with A cut off", { tags: "long" }, () => {
@@ -77,6 +79,12 @@ describe("with A cut off", { tags: "long" }, () => {
     expect((await ask("GET", path)).status).toBe(status);
     expect(platform.calls.filter((call) => !call.startsWith("A"))).toEqual([]);
   });
+});
+
+test("a client's own header does not prolong the search", { tags: "long" }, async () => {
+  const { ask } = await start("ABC");
+  const { status, ms } = await ask("GET", "/v1/kv/x?timeout=1s", undefined, { [LEADER_WAIT_HEADER]: "1" });
+  expect([status, ms < 1200]).toEqual([503, true]);
 });
 
 test("the usual request takes one call", { tags: "long" }, async () => {
