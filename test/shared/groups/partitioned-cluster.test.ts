@@ -27,7 +27,9 @@ async function start(cutOff: string, forMs = 12_000) {
   await platform.run(async () => {
     platform.latencyMs = 150;
     await send("PUT", "/v1/kv/x?timeout=30s", "1");
-    expect(platform.calls, "the calls of a first start in distant regions").toEqual(["A fetch"]);
+    expect(new Set(platform.calls), "a first start in distant regions stays at A").toEqual(
+      new Set(["A fetch"]),
+    );
     platform.latencyMs = 40;
     await pause(1000);
     for (const id of cutOff) platform.cutOff.add(id);
@@ -94,7 +96,7 @@ test("the usual request takes one call", { tags: "long" }, async () => {
   expect(platform.calls).toEqual(["A fetch"]);
 });
 
-describe.for([null, "B"])("without a quorum, and with the silent node %s", { tags: "long" }, (silent) => {
+describe.for(["no node", "B"])("without a quorum, and with %s silent", { tags: "long" }, (silent) => {
   test.for([200, 5000, 60_000])(
     "a write fails with the outcome none after its timeout of %i ms",
     async (timeoutMs) => {

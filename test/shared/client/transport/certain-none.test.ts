@@ -94,7 +94,7 @@ test("a write that gets `no-leader` is resent without its call id if the next no
   const replies = [await refusal(503, "no-leader"), await refusal(400, "bad-parameter")];
   const hasCallId: boolean[] = [];
   link.send = async (request) => {
-    if (request.method === "PUT") hasCallId.push(request.url.includes("-call-"));
+    if (request.method !== "GET") hasCallId.push(request.url.includes("-call-"));
     return replies.shift() ?? (await send(request));
   };
   expect(await get(client.put("x", "5"))).toMatchObject({ ok: true });
