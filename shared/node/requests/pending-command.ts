@@ -13,7 +13,7 @@ import type { OpenRpc } from "./open-rpcs.ts";
 export type Attempt =
   /** Waits in the `UnsentQueue`. */
   | { readonly type: "queued" }
-  /** Has just left that queue, to be appended or forwarded in the same loop turn. */
+  /** Outside that queue: about to enter it, to be appended or forwarded in this loop turn, or already answered. */
   | { readonly type: "taken" }
   /** Sent to a leader that has not answered yet. The wait for its answer began at `since`. */
   | { readonly type: "sent"; readonly rpcId: number; since: number }
