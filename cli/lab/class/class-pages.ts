@@ -1,25 +1,22 @@
 import { RULES } from "../evidence/rules.ts";
 import { escapeHtml, htmlPage } from "../evidence/words.ts";
+import { BASE_STYLE } from "../report/style.ts";
 import { excelCsv } from "./class-csv.ts";
 import type { ClassResult, ClassRow } from "./class-result.ts";
 
 const MARKS: Record<ClassRow["verdict"], string> = { passed: "✓", failed: "✗", "not judged": "?" };
 
-/** The style does not rely on backgrounds or colours, which printers drop. */
-const STYLE = `
-body { max-width: 1080px; margin: 32px auto; padding: 0 16px; background: #fff; color: #14232b; font: 16px/1.5 system-ui, sans-serif; }
-h2 { margin: 36px 0 0; padding-top: 12px; border-top: 2px solid; break-after: avoid; }
-p { margin: 8px 0; overflow-wrap: anywhere; }
-a { color: inherit; }
+/** Every color has a word or a mark beside it, because printers may drop colors. */
+const STYLE = `${BASE_STYLE}
+body { max-width: 1080px; }
 code { font-size: 13px; }
-table { width: 100%; margin: 14px 0; border-collapse: collapse; font-size: 14px; text-align: left; }
-tr { break-inside: avoid; }
-th, td { padding: 4px 16px 4px 0; border-bottom: 1px solid #c9d3d8; vertical-align: top; }
+table { width: 100%; }
 td code, .verdict, .count { white-space: nowrap; }
 .name, .why { min-width: 9em; overflow-wrap: anywhere; }
 .name { width: 26%; }
-.why { color: #4b5d67; }
-.failed .verdict { font-weight: 700; }
+.why { color: var(--soft); }
+.passed .verdict { color: var(--healthy-line); }
+.failed .verdict { color: var(--alarm); font-weight: 700; }
 .bar { width: 18%; }
 .bar div { margin-top: 5px; border-top: 12px solid; }
 @media print { body { margin: 0; } table { font-size: 11px; } code { font-size: 10px; } a { text-decoration: none; } nav { display: none; } }

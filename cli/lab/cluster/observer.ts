@@ -89,6 +89,8 @@ export class Observer implements HarnessEvents {
     this.#mayInfer = mayInfer;
     this.traffic = new Traffic(() => journal.now, {
       began: (rpc) => {
+        const { type, term } = rpc.request;
+        if (type === "vote" && term !== null) journal.recordCandidacy(rpc.from, term);
         this.inference.began(rpc);
         this.#inferNow(rpc.from);
       },

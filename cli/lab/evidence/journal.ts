@@ -21,6 +21,10 @@ export interface Line {
 
 const MAX_LINES = 20_000;
 const LINE_LENGTH = 300;
+/** The line of the lab assignment. */
+const CANDIDATE_LINE = /\bCandidate \(term (\d+)\)/;
+/** A term comes again only in a fresh cluster, which takes longer than this to start. */
+const SAME_CANDIDACY_MS = 200;
 /** Matches the access log lines that web servers print for each heartbeat and each poll of the lab. */
 const ACCESS_LINE = /"(GET|POST) \S+ HTTP\/[\d.]+" 200|"GET \/status HTTP|code (404|501), message/;
 /** Matches Raft Lite's advice after a restart. The advice is dropped, because it names a directory that the lab removes. */
@@ -30,6 +34,8 @@ const AFRESH_ADVICE = /(?<=Resumes from .*)\. To start afresh.*/;
 export class Journal {
   readonly phases: RolePhase[] = [];
   readonly lines: Line[] = [];
+  /** When a log line or a RequestVote showed that a node was a candidate. Polls miss most candidates. */
+  readonly #candidacies: { readonly id: string; readonly atMs: number; readonly term: number }[] = [];
   #beganAt: number | null = null;
 
   /** Milliseconds since this getter was first used. */
@@ -50,9 +56,41 @@ export class Journal {
       this.phases.push(next);
   }
 
+  recordCandidacy(id: string, term: number): void {
+    const last = this.#candidacies.findLast((one) => one.id === id);
+    const now = this.now;
+    if (last?.term !== term || now - last.atMs > SAME_CANDIDACY_MS)
+      this.#candidacies.push({ id, atMs: now, term });
+  }
+
+  /** The phases, and the candidacies that lie between them. */
+  get timeline(): RolePhase[] {
+    const timeline = [...this.phases];
+    for (const { id, atMs, term } of this.#candidacies) {
+      const own = timeline.filter((phase) => phase.id === id);
+      let at = own.findLastIndex((phase) => phase.atMs <= atMs);
+      // The evidence may arrive after a poll has seen the outcome.
+      const outcome = own[at]?.term === term && own[at]!.state === "Leader" ? own[at--] : undefined;
+      const before = own[at];
+      if (before !== undefined && before.state !== "Down" && (before.term ?? 0) >= term) continue;
+      const phase: RolePhase = {
+        id,
+        atMs: outcome?.atMs ?? atMs,
+        state: "Candidate",
+        term,
+        isCutOff: before?.isCutOff ?? false,
+      };
+      const next = outcome ?? timeline.find((one) => one.atMs > atMs);
+      timeline.splice(next === undefined ? timeline.length : timeline.indexOf(next), 0, phase);
+    }
+    return timeline;
+  }
+
   write(id: string | null, line: string): void {
     const text = printable(stripVTControlCharacters(shortened(line.replace(AFRESH_ADVICE, ""), LINE_LENGTH)));
     if (text.trim() === "" || ACCESS_LINE.test(text)) return;
+    const term = CANDIDATE_LINE.exec(text)?.[1];
+    if (id !== null && term !== undefined) this.recordCandidacy(id, Number(term));
     if (this.lines.push({ id, atMs: this.now, text }) > MAX_LINES) this.lines.splice(0, MAX_LINES / 2);
   }
 

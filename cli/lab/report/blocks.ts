@@ -6,7 +6,7 @@ import type { Exchange } from "../evidence/exchange.ts";
 import type { Line, RolePhase } from "../evidence/journal.ts";
 import { logText, seconds } from "../evidence/words.ts";
 import { FIGURE_2 } from "./figure-2.ts";
-import { logsPicture, timelinePicture } from "./pictures.ts";
+import { logsPicture, NARROW_WIDTH, timelinePicture } from "./pictures.ts";
 
 /** A part of the report, which becomes HTML and Markdown (formats.ts). All texts are plain. */
 export type ReportBlock =
@@ -16,8 +16,14 @@ export type ReportBlock =
   | { readonly type: "list"; readonly items: readonly string[] }
   | { readonly type: "table"; readonly rows: readonly (readonly string[])[] }
   | { readonly type: "overview"; readonly rows: readonly OverviewRow[] }
-  | { readonly type: "picture"; readonly svg: string }
-  | { readonly type: "lines"; readonly title: string; readonly lines: readonly string[] };
+  | { readonly type: "picture"; readonly svg: string; readonly narrowSvg: string }
+  /** Raw evidence. On a screen it is folded, unless `isOpen`. */
+  | {
+      readonly type: "lines";
+      readonly title: string;
+      readonly lines: readonly string[];
+      readonly isOpen: boolean;
+    };
 
 /** A scenario in the table with which the report opens. */
 export interface OverviewRow {
@@ -42,7 +48,8 @@ export function reportBlocks(lab: LabResult): ReportBlock[] {
     { type: "heading", level: 1, text: `Raft lab report: ${verdict}` },
     { type: "byline", name, text: `${program}, run on ${date.slice(0, 10)} at ${date.slice(11, 16)} UTC` },
     ...(failed ? firstFailure(failed) : [labelled(["Result", summary])]),
-    ...linesBlock("Last lines of program output", lastLines.map(lineText)),
+    ...linesBlock("Last lines of program output", lastLines.map(lineText), true),
+    ...openingChart(failed, lab),
     { type: "overview", rows: scenarios.map(overviewRow) },
     ...(failed ? [labelled(["Result", summary])] : []),
     ...accountBlocks(lab),
@@ -114,12 +121,12 @@ function firstFailure({ number, title, failure }: ScenarioResult): ReportBlock[]
       cause === null ? evidence : `${evidence}. ${cause}`,
     ]),
     labelled(["Hint", hint]),
-    ...linesBlock(EXCHANGES_TITLE, exchangeLines(exchanges)),
+    ...linesBlock(EXCHANGES_TITLE, exchangeLines(exchanges), true),
   ];
 }
 
-function linesBlock(title: string, lines: readonly string[]): ReportBlock[] {
-  return lines.length === 0 ? [] : [{ type: "lines", title, lines }];
+function linesBlock(title: string, lines: readonly string[], isOpen = false): ReportBlock[] {
+  return lines.length === 0 ? [] : [{ type: "lines", title, lines, isOpen }];
 }
 
 export function headingOf({ number, title, result }: ScenarioResult): string {
@@ -140,8 +147,32 @@ function overviewRow(scenario: ScenarioResult): OverviewRow {
   };
 }
 
-function scenarioBlocks(scenario: ScenarioResult, { timeline, instances }: LabResult): ReportBlock[] {
-  const { result, question, sentences, failure, nodes, startLines, steps, lines, toMs } = scenario;
+function picture(draw: (width?: number) => string): ReportBlock {
+  return { type: "picture", svg: draw(), narrowSvg: draw(NARROW_WIDTH) };
+}
+
+/** The chart of the first failure, or else of the leader's crash, or else of the first scenario that has one. */
+function openingChart(failed: ScenarioResult | undefined, lab: LabResult): ReportBlock[] {
+  const held = lab.scenarios.filter(({ result }) => result === "held");
+  const shown = failed ?? held.find(({ name }) => name === "leader-failure") ?? held[0];
+  return shown === undefined ? [] : rolesChart(shown, lab, `Scenario ${shown.number}: ${shown.title}.`);
+}
+
+function rolesChart(
+  scenario: ScenarioResult,
+  { timeline, instances }: LabResult,
+  title?: string,
+): ReportBlock[] {
+  const { nodes, lines, toMs } = scenario;
+  // On instances, all times come from log lines. A solo scenario has no cluster to draw.
+  if (nodes.length === 0 || (instances !== undefined && lines.length === 0)) return [];
+  const ids = nodes.map(({ id }) => id);
+  const fromMs = firstResponseMs(timeline, scenario);
+  return [picture((width) => timelinePicture(timeline, fromMs, toMs, ids, { width, title }))];
+}
+
+function scenarioBlocks(scenario: ScenarioResult, lab: LabResult): ReportBlock[] {
+  const { result, question, sentences, failure, nodes, startLines, steps, lines } = scenario;
   const intro: ReportBlock[] = [
     { type: "heading", level: 2, text: headingOf(scenario) },
     text(question),
@@ -150,24 +181,18 @@ function scenarioBlocks(scenario: ScenarioResult, { timeline, instances }: LabRe
   const transcript = [
     ...linesBlock("Start commands", startLines),
     ...linesBlock("Lab actions as curl commands, with responses", steps.flatMap(stepLines)),
-    ...linesBlock(instances ? "Node output" : "Lab actions and node output", lines.map(lineText)),
+    ...linesBlock(lab.instances ? "Node output" : "Lab actions and node output", lines.map(lineText)),
   ];
   if (result === "left out") return [...intro, ...transcript];
   const rows = nodes.map(({ id, state, term, commitIndex, log }) =>
     [id, state, term, commitIndex, log && logText(log)].map((cell) => String(cell ?? "–")),
   );
-  // On instances, all times come from log lines. A solo scenario has no cluster to draw.
-  const hasTimes = nodes.length > 0 && (instances === undefined || lines.length > 0);
-  const ids = nodes.map(({ id }) => id);
-  const pictures = [
-    ...(hasTimes ? [timelinePicture(timeline, firstResponseMs(timeline, scenario), toMs, ids)] : []),
-    ...(nodes.some(({ log }) => log?.length) ? [logsPicture(nodes)] : []),
-  ];
   return [
     ...intro,
     ...failureParts(failure).map(labelled),
     ...linesBlock(EXCHANGES_TITLE, exchangeLines(failure?.exchanges ?? [])),
-    ...pictures.map((svg): ReportBlock => ({ type: "picture", svg })),
+    ...rolesChart(scenario, lab),
+    ...(nodes.some(({ log }) => log?.length) ? [picture((width) => logsPicture(nodes, width))] : []),
     ...(rows.length > 0 ? [table(["Node", "State", "Term", "commitIndex", "Log"], rows)] : []),
     ...transcript,
   ];

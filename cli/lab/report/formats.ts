@@ -2,6 +2,7 @@ import { printable } from "../../../shared/text/printable.ts";
 import { RESULT_WORDS } from "../cluster/result.ts";
 import { escapeHtml, htmlPage } from "../evidence/words.ts";
 import type { OverviewRow, ReportBlock } from "./blocks.ts";
+import { BASE_STYLE } from "./style.ts";
 
 const MARKS: Record<OverviewRow["result"], string> = {
   held: "✓ ",
@@ -10,33 +11,34 @@ const MARKS: Record<OverviewRow["result"], string> = {
   "not run": "",
 };
 
-const STYLE = `
+const STYLE = `${BASE_STYLE}
 html { print-color-adjust: exact; -webkit-print-color-adjust: exact; }
-body { max-width: 880px; margin: 20px auto; padding: 0 16px; background: #fff; color: #14232b; font: 16px/1.5 system-ui, sans-serif; }
-h1 { margin: 0; font-size: 28px; }
-h3 { margin: 14px 0 4px; font-size: 14px; break-after: avoid; }
-.byline { margin: 0 0 12px; color: #4b5d67; font-size: 13px; }
-.byline strong { display: block; color: #14232b; font-size: 18px; }
-h2 { margin: 44px 0 0; padding-top: 12px; border-top: 2px solid; break-after: avoid; }
-h2 + p { margin-top: 4px; color: #4b5d67; font-style: italic; }
-p { margin: 8px 0; overflow-wrap: anywhere; }
-p:has(b) { padding: 6px 12px; border-left: 4px solid; background: #f2f5f6; }
+body { max-width: 880px; }
+h1 { padding: 10px 14px; border: 1px solid var(--warning-line); border-radius: 10px; background: var(--warning); }
+#raft-lab-report-passed { border-color: var(--healthy-line); background: var(--healthy); }
+#raft-lab-report-failed { border-color: var(--alarm); background: var(--alarm); color: #fff; }
+.byline { margin: 12px 0; color: var(--soft); font-size: 13px; }
+.byline strong { display: block; color: var(--ink); font-size: 18px; }
+h2 + p { margin-top: 4px; color: var(--soft); }
+p:has(b) { padding: 6px 12px; border-radius: 6px; background: var(--paper); }
 ul { margin: 8px 0; padding-left: 20px; font-size: 14px; }
-svg { display: block; width: 100%; margin: 18px 0; }
-table { margin: 14px 0; border-collapse: collapse; font-size: 14px; text-align: left; }
-th, td { overflow-wrap: anywhere; padding: 3px 16px 3px 0; border-bottom: 1px solid #c9d3d8; vertical-align: top; }
-a { color: inherit; }
+figure { margin: 16px 0; break-inside: avoid; }
+svg { display: block; width: 100%; }
+svg + svg { display: none; }
+th, td { overflow-wrap: anywhere; }
 .overview { width: 100%; }
 .overview :is(th, td) { padding-left: 8px; }
 th, td:not(:last-child) { white-space: nowrap; }
-.failed { background: #14232b; color: #fff; }
+.held td:nth-child(2) { color: var(--healthy-line); }
+.failed { background: var(--alarm); color: #fff; }
+.failed a { color: inherit; }
 .failed td:not(:last-child) { font-weight: 700; }
-.left-out, .not-run { color: #4b5d67; }
-pre { margin: 0; padding: 6px 10px; border: 1px solid #c9d3d8; font-size: 12px; line-height: 1.4; white-space: pre-wrap; overflow-wrap: anywhere; }
-svg, tr { break-inside: avoid; }
+.left-out, .not-run { color: var(--soft); }
+summary { padding: 3px 0; font-size: 14px; font-weight: 600; cursor: pointer; break-after: avoid; }
+pre { margin: 0 0 8px; padding: 6px 10px; border: 1px solid var(--line); border-radius: 6px; font-size: 12px; line-height: 1.4; white-space: pre-wrap; overflow-wrap: anywhere; }
 @page { margin: 16mm; }
-@media print { body { max-width: none; margin: 0; padding: 0; font-size: 13px; } h2 { margin-top: 24px; } table { font-size: 12px; } pre { font-size: 10px; } }
-@media (max-width: 600px) { table { font-size: 12px; } th, td { padding-right: 6px; } td:not(:last-child) { white-space: normal; } .overview td:not(:last-child) { overflow-wrap: normal; } td:nth-child(2) { white-space: nowrap; } }
+@media print { body { max-width: none; font-size: 13px; } h2 { margin-top: 24px; } table { font-size: 12px; } pre { font-size: 10px; } summary { list-style: none; } details::details-content { content-visibility: visible; } }
+@media screen and (max-width: 600px) { svg:not(:last-child) { display: none; } svg + svg { display: block; } table { font-size: 12px; } th, td { padding-right: 6px; } td:not(:last-child) { white-space: normal; } .overview td:not(:last-child) { overflow-wrap: normal; } td:nth-child(2) { white-space: nowrap; } }
 `;
 
 /** Renders the report as a self-contained HTML page. */
@@ -70,9 +72,9 @@ function blockHtml(block: ReportBlock): string {
     case "table":
       return `<table>${block.rows.map((row, at) => `<tr>${row.map((cell) => tag(at === 0 ? "th" : "td", cell)).join("")}</tr>`).join("\n")}</table>`;
     case "picture":
-      return block.svg;
+      return `<figure>${block.svg}${block.narrowSvg}</figure>`;
     case "lines":
-      return `${tag("h3", block.title)}<pre>${block.lines.map(escapeHtml).join("\n")}</pre>`;
+      return `<details${block.isOpen ? " open" : ""}>${tag("summary", block.title)}<pre>${block.lines.map(escapeHtml).join("\n")}</pre></details>`;
   }
 }
 

@@ -33,21 +33,32 @@ describe.concurrent("`raft-lite lab`", () => {
     }
     expect(markdown).toMatch(/\$ curl -X POST http:\S+\/command .* -d '\{"cmd":"SET x=5"\}'\n {2}HTTP 200/);
     expect(markdown).toMatch(/Resumes from .*\)\n/);
-    expect(html).toContain("<svg");
+    expect(html).toMatch(/passed<\/h1>.*<svg [^>]*Leader failure.*?Candidate, term.*class="overview"/s);
     expect(html).not.toMatch(/\b(src=|href=(?!"#))/);
   });
 
   test.skipIf(CHROMIUM === null).for([
     ["passed", ""],
     ["failed", "--bug no-majority"],
-  ])("a lab report with the verdict %s fits a phone's screen", async ([verdict, bug], { sandbox }) => {
-    const program = `python3 '${join(CHECKOUT, "test/cli/lab/node.py")}' --id {id} --port {port} --peers {peers} --dir {dir} ${bug}`;
-    const run = await labRun(sandbox, "--name", "W".repeat(80), "--scenarios", "2,7", "--cmd", program);
-    expect(run.verdict).toBe(verdict);
-    const page = await (await openBrowser(sandbox)).newPage({ viewport: { width: 360, height: 740 } });
-    await page.setContent(run.html);
-    expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(360);
-  });
+  ])(
+    "a lab report with the verdict %s is readable on a phone, and prints its folded evidence",
+    async ([verdict, bug], { sandbox }) => {
+      const program = `python3 '${join(CHECKOUT, "test/cli/lab/node.py")}' --id {id} --port {port} --peers {peers} --dir {dir} ${bug}`;
+      const run = await labRun(sandbox, "--name", "W".repeat(80), "--scenarios", "2,7", "--cmd", program);
+      expect(run.verdict).toBe(verdict);
+      const page = await (await openBrowser(sandbox)).newPage({ viewport: { width: 360, height: 740 } });
+      await page.setContent(run.html);
+      expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(360);
+      const scales = `[...document.querySelectorAll("svg")].filter((one) => one.checkVisibility()).map((one) => one.getScreenCTM().a)`;
+      expect(Math.min(...(await page.evaluate<number[]>(scales)))).toSatisfy(
+        (scale: number) => scale > 0.9 && scale < 1.1,
+      );
+      const folded = `[...document.querySelectorAll("pre")].filter((one) => !one.checkVisibility()).length`;
+      expect(await page.evaluate(folded)).toBeGreaterThan(0);
+      await page.emulateMedia({ media: "print" });
+      expect(await page.evaluate(folded)).toBe(0);
+    },
+  );
 
   test.for([
     [

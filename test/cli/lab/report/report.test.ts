@@ -91,10 +91,7 @@ test.each([
   const nodes = [{ id: "A", state: "Follower", term: 1, commitIndex: null, log: null }] as const;
   expect(
     reportBlocks({ ...failed, timeline, scenarios: [{ ...held, nodes, fromMs, toMs: 5000 }] }),
-  ).toContainEqual({
-    type: "picture",
-    svg: timelinePicture(timeline, beginsMs, 5000, ["A"]),
-  });
+  ).toContainEqual(expect.objectContaining({ svg: timelinePicture(timeline, beginsMs, 5000, ["A"]) }));
 });
 
 test("the lab report starts with the submission's name and the first failure", () => {
@@ -104,8 +101,10 @@ test("the lab report starts with the submission's name and the first failure", (
   );
 });
 
-test("node logs in the report are never collapsed, and cannot break out of their code block", () => {
-  expect(toHtml(blocks)).not.toContain("<details");
+test("node logs in the report are folded, and cannot break out of their code block", () => {
+  expect(toHtml(blocks)).toMatch(
+    /<details open><summary>Last relevant.*<details><summary>Lab actions and node output/s,
+  );
   expect(toMarkdown(blocks)).toMatch(/\n````\n.*``` Became Leader\n````\n/);
 });
 
