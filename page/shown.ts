@@ -18,6 +18,8 @@ export interface ShownNode {
   readonly group?: number;
   /** The leader's replication progress for this node. */
   readonly progress?: { readonly matchIndex: number; readonly nextIndex: number } | undefined;
+  /** The address of a real node, or empty if it is unknown. */
+  readonly address?: string;
   /** A short text about what the node is waiting for, or empty. */
   readonly waitsFor: string;
   /** The elapsed fraction of the node's election timeout, from 0 to 1. */

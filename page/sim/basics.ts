@@ -38,34 +38,26 @@ export const election: SimScenario = {
   name: "election",
   title: "An election",
   lookFor:
-    "A node becomes the leader by timing out first and winning a majority of the votes. This lesson shows a quick election, and then another one step by step.",
+    "With Raft, several computers, called nodes, keep the same data even if some of them fail. They first elect a leader, which decides the order of all writes.",
   section: "Raft paper, section 5.2",
   nodes: 3,
   seed: 20,
+  playsUpTo: 4,
   hidesPreVotes: true,
   hidesIndexes: true,
   *script(simulation) {
+    // The lesson begins after an election that is not shown, because released links count the time from before it.
     simulation.startAll();
-    yield simulation.scene(
-      "Three nodes choose a leader.",
-      "With Raft, several computers, called nodes, keep the same data even if some of them fail. They elect a leader, which decides the order of all writes.",
-      "A B C",
-      { playsOn: true, pace: 3 },
-    );
+    yield 20;
     yield () => simulation.leader !== undefined;
-    const first = simulation.leader!.id;
-    yield simulation.scene(
-      `Node ${first} leads.`,
-      `That election took ${simulation.now} ms. The leader's first log entry, "members", lists the three nodes. Press Play to see an election step by step.`,
-      `${first} ${first}#1`,
-    );
+    yield 20;
     simulation.replaceNodes();
     const waits = simulation.nodes.map(({ deadline }) => `${deadline - simulation.now} ms`);
     yield simulation.scene(
       "Every node starts as a follower.",
       `A follower waits to hear from a leader. The ring shows its election timeout, which each node picks at random: ${listed(waits)}.`,
       "timers",
-      { pace: 2 },
+      { pace: 3 },
     );
     yield () => candidateOf(simulation) !== undefined;
     const { id, hardState } = candidateOf(simulation)!;
@@ -75,6 +67,7 @@ export const election: SimScenario = {
       `Node ${id} times out first and requests votes.`,
       `Node ${id} is now a candidate for term ${hardState.term} and has voted for itself. A term is a numbered period with at most one leader.`,
       `${id} messages`,
+      { pace: 0.15 },
     );
     yield () => others.every(({ hardState }) => hardState.votedFor === id);
     yield HALF_WAY_MS / 2;
@@ -82,12 +75,12 @@ export const election: SimScenario = {
       `Nodes ${listed(idsOf(others))} vote for node ${id}.`,
       "Each node has one vote per term. It votes for the first candidate that asks, unless that candidate is missing data, and rejects any later ones.",
       `${idsOf(others).join(" ")} votes`,
-      { lastsMs: 1 },
+      { lastsMs: 1, pace: 0.1 },
     );
     yield () => simulation.leader !== undefined;
     yield simulation.scene(
       `Node ${id} wins with a majority.`,
-      `A candidate needs only ${majorityOf(3)} of the 3 votes. Two majorities always share a node, and that node votes only once, so a term cannot have two leaders.`,
+      `A candidate needs only ${majorityOf(3)} of the 3 votes. Two majorities always share a node, and that node votes only once, so a term cannot have two leaders. Press Back to see each step again.`,
       `${id} votes`,
     );
     yield* settle(simulation);

@@ -8,8 +8,6 @@ import { Simulation } from "./simulation.ts";
 /** Free play begins shortly before the first election timeout can run out. */
 const FREE_START_MS = 400;
 
-const stopsIn = (scenes: readonly Scene[]): number => scenes.filter(({ playsOn }) => !playsOn).length;
-
 /** Lets the user play, single-step and rewind a simulation. Records the user's actions, so that they can be replayed. */
 export class Player {
   simulation!: Simulation;
@@ -27,8 +25,9 @@ export class Player {
   hasTakenOver = false;
   /** The node whose state is shown. */
   chosenNode: string | null = null;
+  /** True while a lesson plays its first scenes by itself. */
+  isOpening = false;
   #moment!: SimMoment;
-  #stopCount = 0;
   #lastSceneMs = 0;
   #chosenPacket: number | null = null;
   /** The part of a millisecond that has passed since `simulation.now`. */
@@ -58,14 +57,17 @@ export class Player {
     const rehearsal = this.#begin();
     while (rehearsal.isScripted && rehearsal.nextMs < MAX_RUN_MS) rehearsal.runTo(rehearsal.nextMs);
     this.firstMs = rehearsal.scenes[0]?.atMs ?? FREE_START_MS;
+    // A link from an earlier release may lead to a time before the first scene.
+    if (moment.scenario !== null && moment.state !== null)
+      this.firstMs = Math.min(this.firstMs, moment.atMs ?? this.firstMs);
     this.sceneCount = rehearsal.scenes.length;
-    this.#stopCount = stopsIn(rehearsal.scenes);
     this.#lastSceneMs = rehearsal.scenes.at(-1)?.atMs ?? 0;
     this.lastMs = moment.choices.at(-1)?.atMs ?? 0;
     this.hasTakenOver = false;
     this.notice = this.#chosenPacket = this.chosenNode = null;
     this.goTo(moment.atMs ?? 0);
-    this.isPlaying = moment.atMs === null && (moment.scenario === null || this.scene?.playsOn === true);
+    this.isOpening = moment.atMs === null && moment.scenario?.playsUpTo !== undefined;
+    this.isPlaying = this.isOpening || (moment.atMs === null && moment.scenario === null);
   }
 
   #begin(choices: SimMoment["choices"] = []): Simulation {
@@ -98,9 +100,9 @@ export class Player {
     return this.simulation.isScripted && !this.hasTakenOver ? this.simulation.scenes.at(-1) : undefined;
   }
 
-  /** The position in the lesson, as `scene 2 of 6`. A scene that plays on by itself has the number of the next one. */
+  /** The position in the lesson, as `scene 2 of 6`. */
   get sceneLabel(): string {
-    return `scene ${stopsIn(this.simulation.scenes.slice(0, -1)) + 1} of ${this.#stopCount}`;
+    return `scene ${this.simulation.scenes.length} of ${this.sceneCount}`;
   }
 
   /** The latest time that the user can seek to. In a lesson, that includes the scenes that have not been played yet. */
@@ -152,7 +154,7 @@ export class Player {
   }
 
   pause(): void {
-    this.isPlaying = false;
+    this.isPlaying = this.isOpening = false;
     this.#fractionMs = 0;
   }
 
@@ -167,7 +169,8 @@ export class Player {
     simulation.runTo(Math.floor(toMs), true);
     this.#fractionMs = toMs % 1;
     this.lastMs = Math.max(this.lastMs, simulation.now);
-    if (simulation.scenes.length > scenes && this.scene) this.pause();
+    const playsOn = this.isOpening && simulation.scenes.length < this.scenario!.playsUpTo!;
+    if (simulation.scenes.length > scenes && this.scene && !playsOn) this.pause();
     if (simulation.now < MAX_RUN_MS) return;
     this.pause();
     this.notice = "A simulation ends after ten minutes of simulated time. Go back or press Reset.";

@@ -50,8 +50,6 @@ interface SceneOptions {
    * them.
    */
   readonly lastsMs?: number;
-  /** If true, playback does not pause at this scene, and this scene's text is also shown with the next scene. */
-  readonly playsOn?: boolean;
   /** Until the next scene, time runs faster than usual by this factor. */
   readonly pace?: number;
 }

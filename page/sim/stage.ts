@@ -14,6 +14,8 @@ export interface SimScenario {
   readonly nodes: number;
   /** The random seed. Defaults to 1. */
   readonly seed?: number;
+  /** The lesson begins by itself, and first pauses at the scene with this number. */
+  readonly playsUpTo?: number;
   readonly hidesPreVotes?: boolean;
   /** Hides nextIndex and matchIndex. */
   readonly hidesIndexes?: boolean;

@@ -38,7 +38,7 @@ export function CommandForm({
     onSend(command, receiver);
   };
   return (
-    <form class="command" onSubmit={send}>
+    <form class="command panel" onSubmit={send}>
       <div class="row">
         <label for="command">Command</label>
         <input

@@ -73,7 +73,7 @@ export function Logs({
   const behind = nodes.map((node) => entriesBehind(node, nodes));
   return (
     <div
-      class={isDense ? "logs dense" : "logs"}
+      class={isDense ? "logs panel dense" : "logs panel"}
       style={{ "--columns": Math.max(4, end - firstIndex) }}
       data-indexes={marks?.has("indexes")}
     >
@@ -83,16 +83,21 @@ export function Logs({
           <i class="cell solid" /> committed
         </span>
         <span>
-          <i class="cell" /> not yet
+          <i class="cell" /> not yet committed
         </span>
+        {nodes.some(({ isOutdated, state }) => isOutdated && state?.log.length) && (
+          <span>
+            <i class="cell stale" /> last known
+          </span>
+        )}
         <span>
-          <i class="bar" /> the node's commit index
+          <i class="bar" /> commit index
         </span>
         <span>
           {[1, 2, 3].map((term) => (
             <i key={term} class={`swatch ${termClass(term)}`} />
           ))}{" "}
-          one color per term
+          terms
         </span>
         {children}
       </div>
@@ -141,7 +146,8 @@ function Facts({
   readonly firstIndex: number;
   readonly onChoose: ((id: string) => void) | undefined;
 }): VNode {
-  const { id, role, isCutOff, state, waitsFor } = node;
+  const { id, role, isCutOff, state, waitsFor, address } = node;
+  const status = waitsFor !== "" && <p class="note">{waitsFor} </p>;
   return (
     <>
       {onChoose ? (
@@ -164,8 +170,16 @@ function Facts({
             </>
           )}
         </p>
-        {waitsFor !== "" && <p class="note">{waitsFor} </p>}
+        {address === undefined && status}
       </div>
+      {address !== undefined && (
+        <div class="where">
+          <p class="note" title={address}>
+            {address.replace(/^https?:\/\//, "")}{" "}
+          </p>
+          {status}
+        </div>
+      )}
     </>
   );
 }

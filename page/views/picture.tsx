@@ -1,7 +1,6 @@
 import type { VNode } from "preact";
 import type { ShownNode } from "../shown.ts";
 import { shortened } from "../words.ts";
-import { termClass } from "./term-class.ts";
 
 export interface Point {
   readonly x: number;
@@ -43,6 +42,8 @@ interface PictureProps {
   /** Further parts of the legend. */
   readonly legend?: VNode;
   readonly isSimulated?: boolean;
+  /** A few words in the middle, on why the cluster does not work. */
+  readonly outage?: string | undefined;
   /** The ids of the nodes to highlight. The special values "timers" and "indexes" highlight those parts of every node. */
   readonly marks?: ReadonlySet<string>;
   readonly onChoose?: (id: string) => void;
@@ -55,13 +56,14 @@ export function Picture({
   nodes,
   legend,
   isSimulated = false,
+  outage,
   marks,
   onChoose,
   children,
 }: PictureProps): VNode {
   const { above, below, taller } = isSimulated ? SIMULATED : { above: 0, below: 0, taller: 0 };
   const height =
-    taller + (nodes.length < 3 ? 120 : nodes.length <= 5 ? 236 : 140 + 22 * nodes.length + 2 * taller);
+    taller + (nodes.length < 3 ? 120 : nodes.length <= 5 ? 236 : 50 + 38 * nodes.length + taller);
   const places = placesOf(nodes, height);
   const placeOf = (id: string) => places.find(({ node }) => node.id === id) ?? places[0]!;
   const middle = { x: WIDTH / 2, y: places.reduce((sum, { y }) => sum + y, 0) / places.length };
@@ -72,7 +74,7 @@ export function Picture({
     .map(({ id, role, isCutOff }) => `${id}: ${role}${isCutOff ? " (cut off)" : ""}`)
     .join(", ");
   return (
-    <figure class="picture">
+    <figure class="picture panel" style={{ "--nodes": nodes.length }}>
       <svg
         viewBox={`0 ${-above} ${WIDTH} ${above + height + below}`}
         role="img"
@@ -96,6 +98,11 @@ export function Picture({
             onChoose={onChoose}
           />
         ))}
+        {outage && (
+          <text class="outage" x={middle.x} y={nodes.length < 3 ? height - 4 : middle.y}>
+            {outage}
+          </text>
+        )}
         {children((from, to) => wayBetween(placeOf(from), placeOf(to)), {
           width: WIDTH,
           middle,
@@ -170,7 +177,7 @@ function Line({ from, to }: { readonly from: NodePosition; readonly to: NodePosi
   const part = isOpen ? 1 : 0.6;
   return (
     <line
-      class={`${termClass(from.node.state?.term ?? 0)}${isOpen ? "" : " broken"}`}
+      class={isOpen ? undefined : "broken"}
       x1={from.x}
       y1={from.y}
       x2={from.x + part * (to.x - from.x)}
@@ -209,13 +216,12 @@ function Disc({
   readonly onChoose: ((id: string) => void) | undefined;
 }): VNode {
   const { id, role, isLive, isCutOff, isAsleep, silence, progress } = node;
-  const term = (isLive && node.state?.term) || 0;
   const name = id.length > 4 ? `${shortened(id, 12)}: ` : "";
   const degreesToOthers = (180 / Math.PI) * Math.atan2(0.45 * height - y, WIDTH / 2 - x);
   const [wallX, wallY] = [WALL_RADIUS * Math.cos(1), WALL_RADIUS * Math.sin(1)];
   return (
     <g
-      class={`disc ${isLive ? role : "Down"} ${termClass(term)}`}
+      class={`disc ${isLive ? role : "Down"}`}
       transform={`translate(${x} ${y})`}
       onPointerUp={onChoose && (() => onChoose(id))}
     >

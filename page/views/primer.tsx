@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 
 export function Primer(): VNode {
   return (
-    <details class="primer">
+    <details class="primer panel">
       <summary>New to Raft?</summary>
       <p>
         <b>The goal.</b> Every node keeps the same list of writes, called the log, even when nodes crash or

@@ -15,7 +15,8 @@ export function StoryList({
 }): VNode {
   const [count, setCount] = useState(AT_ONCE);
   return (
-    <section class="story" aria-labelledby="story">
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: the list scrolls, also with the keyboard
+    <section class="story panel" aria-labelledby="story" tabIndex={0}>
       <h2 id="story">What happened</h2>
       <ol>
         {timeline.slice(0, count).map(({ key, time, term, node, sentence: [what, why] }) => (
@@ -25,12 +26,7 @@ export function StoryList({
               <b>
                 {node !== undefined && (
                   <>
-                    Node{" "}
-                    <Badge
-                      id={node}
-                      kind={what.startsWith("leads") ? "Leader" : "Follower"}
-                      term={term}
-                    />{" "}
+                    Node <Badge id={node} kind={what.startsWith("leads") ? "Leader" : "Follower"} />{" "}
                   </>
                 )}
                 {what}

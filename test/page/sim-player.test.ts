@@ -157,32 +157,34 @@ test.each(RELEASED_LINKS)(
   },
 );
 
-test("by default, the simulator plays the first lesson until a leader is elected, within three seconds", () => {
+test("by default, the simulator plays one election step by step, and rests at its end", () => {
   const player = new Player("", 5);
-  for (let ms = 0; ms < 3000 && player.isPlaying; ms += 20) player.play(20);
-  expect([player.scenario?.name, player.scene?.title, player.isPlaying]).toEqual([
-    "election",
-    "Node A leads.",
-    false,
-  ]);
+  const shownMs = new Map<string, number>();
+  for (let ms = 0; ms < 8000 && player.isPlaying; ms += 20) {
+    shownMs.set(player.scene!.title, 20 + (shownMs.get(player.scene!.title) ?? 0));
+    player.play(20);
+  }
+  expect([...shownMs.keys()].join(" ")).toMatch(/^Every node starts.* requests votes.* vote for node A\.$/);
+  expect(Math.min(...shownMs.values())).toBeGreaterThan(1000);
+  expect([player.scene?.title, player.isPlaying]).toEqual(["Node A wins with a majority.", false]);
 });
 
-test("the simulator stays in scene 1 while the first lesson plays by itself", () => {
+test("after Back, the first lesson pauses at every scene", () => {
   const player = new Player("", 5);
-  const labels = [player.sceneLabel];
-  for (let presses = 0; presses < 2; presses++) {
-    player.play(100_000);
-    labels.push(player.sceneLabel);
-  }
-  expect(labels).toEqual(["scene 1 of 6", "scene 1 of 6", "scene 2 of 6"]);
+  while (player.isPlaying) player.play(100_000);
+  player.backToScene();
+  player.backToScene();
+  player.togglePlay();
+  player.play(100_000);
+  expect([player.sceneLabel, player.isPlaying]).toEqual(["scene 3 of 5", false]);
 });
 
 test("the simulator's slider spans a whole lesson, but in free play only the time that has passed", () => {
   const player = new Player("", 5);
   player.play(100_000);
-  expect(player.simulation.now).toBeLessThan(player.endMs / 2);
+  expect(player.simulation.now).toBeLessThan(player.endMs);
   player.goTo(player.endMs);
-  expect(player.sceneLabel).toBe("scene 6 of 6");
+  expect(player.sceneLabel).toBe("scene 5 of 5");
   expect(led().endMs).toBe(3000);
 });
 

@@ -82,16 +82,13 @@ test("no lesson before the pre-vote lesson shows or mentions a pre-vote", () => 
 });
 
 test("the election lesson's text matches the simulated states", () => {
-  const [, quick, start, asked, voted, , last] = expectScenes("election", [
-    [/choose a leader/, "F0:/0 F0:/0 F0:/0 ---"],
-    [/^Node A leads.*"members", lists/, "L1:1/0 F1:/0 F1:/0 AAA"],
+  const [start, asked, voted, , last] = expectScenes("election", [
     [/starts as a follower/, "F0:/0 F0:/0 F0:/0 ---"],
     [/^Node A times out first.*term 1.*voted for itself/, "C1:/0 F0:/0 F0:/0 A--"],
     [/^Nodes B and C vote for node A/, "C1:/0 F1:/0 F1:/0 AAA"],
     [/^Node A wins with a majority.*2 of the 3/, "L1:1/0 F1:/0 F1:/0 AAA"],
     [/^Heartbeats/, "L1:1/1 F1:1/1 F1:1/1 AAA"],
   ]);
-  expect(quick!.said).toContain(`took ${quick!.now} ms`);
   expect(start!.said.match(/\d+(?= ms)/g)!.map(Number)).toEqual(start!.waits);
   expect(Math.min(...start!.waits)).toBe(start!.waits[0]);
   expect([asked!.packets, voted!.packets.sort(), last!.packets]).toEqual([

@@ -22,10 +22,17 @@ export class LabelRoom {
   /** Reserves the first of `places` at which the label covers nothing. Returns undefined if there is none. */
   take(word: string, places: readonly Point[]): Point | undefined {
     const size = { width: letterWidth(word) + CLEARANCE, height: LETTER_HEIGHT + CLEARANCE };
-    const box = places
-      .map((place) => ({ ...place, ...size }))
-      .find((one) => !this.#taken.some((other) => overlap(one, other)));
+    const box = this.#firstFree(places.map((place) => ({ ...place, ...size })));
     if (box) this.#taken.push(box);
     return box;
+  }
+
+  /** Returns the first of `places` at which a message without a label covers nothing. It reserves no space. */
+  forDot(places: readonly Point[]): Point | undefined {
+    return this.#firstFree(places.map((place) => ({ ...place, width: 10, height: 10 })));
+  }
+
+  #firstFree(boxes: readonly Box[]): Box | undefined {
+    return boxes.find((one) => !this.#taken.some((other) => overlap(one, other)));
   }
 }

@@ -10,7 +10,7 @@ export function NodeState({ player, change }: Controls): VNode | null {
   const node = player.simulation.nodes.find(({ id }) => id === player.chosenNode);
   if (node === undefined) return null;
   return (
-    <section class="inspector node-state" aria-labelledby="node-state">
+    <section class="inspector node-state panel" aria-labelledby="node-state">
       <div class="choices">
         <h2 id="node-state">State of {node.id}, as in Figure 2</h2>
         <button type="button" class="small" onClick={() => change(() => player.chooseNode(null))}>

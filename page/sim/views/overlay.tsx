@@ -1,7 +1,6 @@
 import type { VNode } from "preact";
 import type { Box, PictureGeometry, Point } from "../../views/picture.tsx";
 import { RADIUS } from "../../views/picture.tsx";
-import { termClass } from "../../views/term-class.ts";
 import { shortened } from "../../words.ts";
 import type { SimClient } from "../clients.ts";
 import { CLIENT_LATENCY_MS } from "../clients.ts";
@@ -70,7 +69,7 @@ function ballotsOf({ player, geometry }: OverlayProps): { id: string; word: stri
 export function Ballots(props: OverlayProps): VNode {
   const { player } = props;
   return (
-    <g class={`ballots ${termClass(newestTerm(player))}`} data-marked={player.marks.has("votes")}>
+    <g class="ballots" data-marked={player.marks.has("votes")}>
       {ballotsOf(props).map(({ id, word, box: { x, y, width, height } }) => (
         <g key={id} class="ballot" transform={`translate(${x} ${y})`}>
           <rect x={-width / 2} y={-height / 2} width={width} height={height} rx={9} />
@@ -119,7 +118,7 @@ function Client({
   const length = Math.hypot(target.x - place.x, target.y - place.y);
   const end = (a: number, b: number) => b + ((RADIUS + 4) / length) * (a - b);
   return (
-    <g class="client no-term" data-state={state} data-marked={player.marks.has("client")}>
+    <g class="client" data-state={state} data-marked={player.marks.has("client")}>
       <line x1={place.x} y1={place.y} x2={end(place.x, target.x)} y2={end(place.y, target.y)} />
       <g transform={`translate(${place.x} ${place.y})`}>
         <rect class="box" x={-CLIENT.width / 2} y={-CLIENT.height / 2} {...CLIENT} rx={4} />

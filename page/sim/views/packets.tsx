@@ -2,7 +2,6 @@ import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
 import type { Box, PictureGeometry, Point, WayOf } from "../../views/picture.tsx";
 import { LetterBox, letterWidth } from "../../views/picture.tsx";
-import { termClass } from "../../views/term-class.ts";
 import { fieldsOf, packetName, wordOf } from "../names.ts";
 import { partOf } from "../network.ts";
 import type { Controls } from "./controls.ts";
@@ -37,8 +36,9 @@ export function Packets({ player, change, wayOf, geometry: { placeOf }, taken }:
     const end = packet.isLost ? LOST_AT : 1;
     const part = (isStill ? 0.5 : partOf(packet, player.drawnMs)) * end;
     const parts = shifts.map((shift) => part + shift).filter((one) => one >= 0 && one <= end);
-    const place = word === null ? undefined : room.take(word, parts.map(way));
-    return { packet, word, label: place ? word : null, place: place ?? way(part) };
+    const places = parts.map(way);
+    const place = word === null ? undefined : room.take(word, places);
+    return { packet, word, label: place ? word : null, place: place ?? room.forDot(places) ?? way(part) };
   });
   // Labels come last, so that no dot is drawn over one.
   drawn.sort((one, other) => Number(one.label !== null) - Number(other.label !== null));
@@ -49,9 +49,9 @@ export function Packets({ player, change, wayOf, geometry: { placeOf }, taken }:
         return (
           <g
             key={number}
-            class={`letter packet ${termClass(message.term)}`}
+            class="letter packet"
             data-lost={isLost}
-            data-marked={player.marks.size > 0 ? player.marks.has("messages") : undefined}
+            data-marked={player.marks.has("messages")}
             data-chosen={packet === player.chosenPacket}
             transform={`translate(${place.x} ${place.y})`}
             onPointerDown={() => change(() => player.choosePacket(number))}
@@ -120,7 +120,10 @@ export function PacketInspector({ player, change }: Controls): VNode {
     change(() => player.choose({ type, packet: chosen!.number }));
   };
   return (
-    <section class={chosen && !isPlaying ? "inspector open" : "inspector"} aria-labelledby="messages">
+    <section
+      class={chosen && !isPlaying ? "inspector panel open" : "inspector panel"}
+      aria-labelledby="messages"
+    >
       <h2 id="messages" tabIndex={-1} ref={heading}>
         Messages on their way
       </h2>

@@ -1,44 +1,37 @@
 import type { VNode } from "preact";
 import type { Controls } from "./controls.ts";
 
-/** A form in which the user partitions the network by assigning each node to a group. Messages pass only within a group. */
+/** The user partitions the network by choosing the nodes of one side. */
 export function PartitionForm({ player, change }: Controls): VNode {
   const { nodes, groups } = player.simulation;
-  const partition = (ids: readonly string[]) =>
-    change(() => player.choose({ type: "partition", groups: ids }));
-  const move = (moved: string, to: number) =>
-    partition(
-      nodes.map((_, group) =>
-        nodes
-          .filter((node) => (node.id === moved ? to : node.group) === group)
-          .map(({ id }) => id)
-          .join(""),
-      ),
+  const splitOff = (ids: readonly string[]) => {
+    const isHealed = ids.length === 0 || ids.length === nodes.length;
+    const others = nodes.flatMap(({ id }) => (ids.includes(id) ? [] : id));
+    change(() =>
+      player.choose({ type: "partition", groups: isHealed ? [] : [others.join(""), ids.join("")] }),
     );
+  };
+  const chosen = nodes.flatMap(({ id, group }) => (group === 0 ? [] : id));
   return (
     <fieldset class="partition choices">
-      <legend>Partition: only nodes in the same group can reach each other</legend>
+      <legend>Partition: the nodes that you choose reach only each other</legend>
       {nodes.map(({ id, group }) => (
-        <label key={id}>
-          {id}{" "}
-          <select
-            aria-label={`Group of ${id}`}
-            value={group}
-            onChange={(event) => move(id, Number(event.currentTarget.value))}
-          >
-            {nodes.map((_, number) => (
-              <option key={number} value={number}>
-                {number + 1}
-              </option>
-            ))}
-          </select>
-        </label>
+        <button
+          key={id}
+          type="button"
+          class="small"
+          aria-label={`Split off ${id}`}
+          aria-pressed={group !== 0}
+          onClick={() => splitOff(group === 0 ? [...chosen, id] : chosen.filter((one) => one !== id))}
+        >
+          {id}
+        </button>
       ))}
       <button
         type="button"
         class="small"
         aria-disabled={groups.length === 1}
-        onClick={() => groups.length > 1 && partition([])}
+        onClick={() => groups.length > 1 && splitOff([])}
       >
         Heal
       </button>

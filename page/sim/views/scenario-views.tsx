@@ -48,10 +48,10 @@ export function ScenarioNotes({ player: { scenario, simulation, hasTakenOver } }
         {scenario?.lookFor ??
           "These nodes run Raft Lite's consensus core in your browser. Send a command, crash a node, split the network, or click a node to see its state."}
       </p>
-      {scenario && <p class="note">{scenario.section}.</p>}
-      {simulation.chronicle.hidesPreVotes && (
-        <p class="note">This lesson omits one step of an election, which the "Pre-vote" lesson covers.</p>
-      )}
+      <p class="note">
+        {scenario && `${scenario.section}.`}{" "}
+        {simulation.chronicle.hidesPreVotes && 'One step of an election is left to the "Pre-vote" lesson.'}
+      </p>
       {(simulation.isScriptCut || hasTakenOver) && (
         <p class="note">You have taken over. Press Reset to restart the lesson.</p>
       )}
@@ -61,15 +61,13 @@ export function ScenarioNotes({ player: { scenario, simulation, hasTakenOver } }
 
 export function SceneCard({ player, scene }: { readonly player: Player; readonly scene: Scene }): VNode {
   const { simulation, scenario, sceneLabel } = player;
-  const isCurrent = scene.atMs === simulation.now || scene.playsOn;
-  const previous = simulation.scenes.at(-2);
+  const isCurrent = scene.atMs === simulation.now || player.isOpening;
   return (
-    <div class={isCurrent ? "headline scene" : "headline scene told"} aria-live="polite">
+    <div class={isCurrent ? "headline scene panel" : "headline scene panel told"} aria-live="polite">
       <div class="note">
         Lesson {SCENARIOS.indexOf(scenario!) + 1} of {SCENARIOS.length}, {sceneLabel}
       </div>
       <h1>{scene.title}</h1>
-      {previous?.playsOn && <p>{previous.text}</p>}
       <p>{scene.text}</p>
     </div>
   );

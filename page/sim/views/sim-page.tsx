@@ -8,7 +8,7 @@ import { seconds } from "./controls.ts";
 import { NodeState } from "./node-state.tsx";
 import { PacketInspector } from "./packets.tsx";
 import { PlayBar } from "./play-bar.tsx";
-import { ScenarioChooser, ScenarioNotes } from "./scenario-views.tsx";
+import { ScenarioChooser } from "./scenario-views.tsx";
 import { Shortcuts } from "./shortcuts.tsx";
 import { FreeStage, LessonStage } from "./stage-views.tsx";
 
@@ -34,13 +34,17 @@ export function SimPage({
     <>
       <NodeState {...controls} />
       <Notices {...controls} />
-      <ScenarioNotes {...controls} />
       <PacketInspector {...controls} />
     </>
   );
   const nav = (
     <>
       {cluster && <a href={location.origin + cluster}>Cluster</a>}
+      {cluster && (
+        <a class="to-keys" href={`${location.origin}${cluster}#/keys`}>
+          Keys
+        </a>
+      )}
       <span aria-current="page">Simulator</span>
       <ScenarioChooser {...controls} />
       <Shortcuts {...controls} />
@@ -56,14 +60,8 @@ export function SimPage({
           <LessonStage {...controls} scene={scene} story={story} notes={notes} />
         ) : (
           <>
-            <div class="column">
-              <FreeStage {...controls} />
-              <Primer />
-            </div>
-            <div class="column">
-              {notes}
-              {story}
-            </div>
+            <FreeStage {...controls} story={story} notes={notes} />
+            <Primer />
           </>
         )}
       </main>

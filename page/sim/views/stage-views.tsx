@@ -14,7 +14,7 @@ import type { Controls } from "./controls.ts";
 import { Ballots, Clients, overlayBoxes, Walls } from "./overlay.tsx";
 import { PacketLegend, Packets } from "./packets.tsx";
 import { PartitionForm } from "./partition-form.tsx";
-import { SceneCard } from "./scenario-views.tsx";
+import { ScenarioNotes, SceneCard } from "./scenario-views.tsx";
 
 /** From this many nodes on, logs are drawn with narrow cells, as Figure 7 needs. */
 const DENSE_FROM = 7;
@@ -23,31 +23,37 @@ interface StageParts extends Controls {
   readonly nodes: readonly ShownNode[];
 }
 
-interface LessonProps extends Controls {
-  readonly scene: Scene;
+interface StageProps extends Controls {
   readonly story: VNode;
+  /** The panels that inspect a node or a message, and any notices. */
   readonly notes: VNode;
 }
 
-/** The view during a lesson: the scene's text, the logs and the events, beside the cluster picture and the notes. */
-export function LessonStage({ scene, story, notes, ...controls }: LessonProps): VNode {
+/** The view during a lesson: its introduction and the diagram, beside the scene's text, the logs and the events. */
+export function LessonStage({
+  scene,
+  story,
+  notes,
+  ...controls
+}: StageProps & { readonly scene: Scene }): VNode {
   const nodes = nodesOf(controls.player, true);
   return (
-    <>
+    <div class="stage">
+      <div class="column">
+        <ScenarioNotes {...controls} />
+        <SimPicture {...controls} nodes={nodes} showsAll />
+      </div>
       <div class="column">
         <SceneCard player={controls.player} scene={scene} />
         <SimLogs {...controls} nodes={nodes} showsAll />
         {story}
-      </div>
-      <div class="column">
-        <SimPicture {...controls} nodes={nodes} showsAll />
         {notes}
       </div>
-    </>
+    </div>
   );
 }
 
-export function FreeStage(controls: Controls): VNode {
+export function FreeStage({ story, notes, ...controls }: StageProps): VNode {
   const { player, change } = controls;
   const { simulation, scenario } = player;
   const [wantsAll, setWantsAll] = useState(false);
@@ -82,17 +88,22 @@ export function FreeStage(controls: Controls): VNode {
   return (
     <>
       <div class="stage">
-        <Headline {...headline} node={nodes.find((node) => node.id === id)} />
         <SimPicture {...controls} nodes={nodes} showsAll={showsAll} />
-        <div>
+        <div class="column">
+          <Headline {...headline} node={nodes.find((node) => node.id === id)} />
           <CommandForm
             anyone="to the leader"
             receivers={nodes}
             reply={simulation.clients.reply ?? "Enter any text to append it to the log."}
             maxLength={MAX_COMMAND}
             onSend={(text, node) => choose({ type: "send", node, command: text.trim() || text })}
-          />
-          <PartitionForm {...controls} />
+          >
+            <PartitionForm {...controls} />
+          </CommandForm>
+          <div class="column beside-picture">
+            {notes}
+            {story}
+          </div>
         </div>
       </div>
       <SimLogs {...controls} nodes={nodes} showsAll={showsAll} faultsOf={faultsOf}>
@@ -108,6 +119,7 @@ export function FreeStage(controls: Controls): VNode {
           </label>
         )}
       </SimLogs>
+      <ScenarioNotes {...controls} />
     </>
   );
 }

@@ -70,6 +70,35 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     }
   });
 
+  test("after a crash of the leader, the last minute shows the old leader, the gap and the new one", async ({
+    sandbox,
+  }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, urls[0]!, { viewport: { width: 1366, height: 768 } });
+    const old = await seen.leader();
+    await seen.send("SET x=5");
+    await seen.shows(/follows . · lag 0/);
+    await seen.press(`Crash ${old}`);
+    const next = await seen.leader(old);
+    const lane = (name: string) => () =>
+      seen.page.getByRole("list", { name: `History of ${name}` }).textContent();
+    const POLLING = { timeout: 10_000 };
+    await expect.poll(lane(old), POLLING).toMatch(/Leader, term \d+Down$/);
+    await expect
+      .poll(lane(next), POLLING)
+      .toMatch(/Follower, term \d+Candidate, term \d+.*Leader, term \d+$/);
+    await expect.poll(lane("Cluster"), POLLING).toMatch(/Has a leaderNo leader for [\d.]+ m?sHas a leader$/);
+    await seen.shows(urls["ABC".indexOf(old)]!.replace("http://", ""), `Node ${old}`);
+    expect(await seen.outOfSight(".margin, .picture, .command, .node, .history")).toEqual([]);
+    expect(seen.requests.filter((url) => !/\/(v1\/observe|command|chaos)|\/$/.test(url))).toEqual([]);
+
+    await seen.press(`Crash ${next}`);
+    await seen.shows("This needs a leader to cut off.");
+    expect(await seen.page.locator(".picture").textContent()).toContain("No majority");
+    await seen.tab("Keys");
+    await seen.shows("The keys below may be stale");
+  });
+
   test("the command field marks its example, and Send asks for a command while the field is empty", async ({
     sandbox,
   }) => {

@@ -80,6 +80,9 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     expect(await other.page.innerText("main .logs")).toBe(await seen.page.innerText("main .logs"));
     await other.page.goto(seen.page.url().slice(0, -3));
     await other.shows("This link is damaged");
+    expect(await other.page.getByRole("link", { name: "Keys" }).getAttribute("href")).toBe(
+      `${urls[0]}/#/keys`,
+    );
     await other.page.getByRole("link", { name: "Cluster" }).click();
     await other.shows("is the only voter");
     expect([...seen.errors, ...other.errors]).toEqual([]);
@@ -164,18 +167,35 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
       player.step();
       await check(player);
     }
+    for (const nodes of [3, 5])
+      for (let seed = 1; seed <= 25; seed++) await check(played(`nodes=${nodes}`, seed, seed));
   });
 
-  test("the simulator shows the course's introduction until the reader continues", async ({ sandbox }) => {
-    const seen = await openFile(sandbox, "");
-    await seen.shows(/scene 1 of.*With Raft, several computers.*That election took/);
-    expect(await seen.page.innerText(".look-for")).not.toContain("without a leader");
-    const slider = seen.page.getByRole("slider");
-    expect(Number(await slider.inputValue())).toBeLessThan(Number(await slider.getAttribute("max")));
-    await seen.press("Play");
-    await seen.shows("scene 2 of");
-    expect(await seen.page.innerText(".scene")).not.toContain("With Raft");
+  test("the first lesson has its introduction above the diagram, and draws the messages that it lists", async ({
+    sandbox,
+  }) => {
+    const seen = await openFile(sandbox, "", { viewport: WINDOWS[0]!.viewport });
+    await seen.shows("Candidate", "Node A");
+    await seen.shows(/With Raft, several computers.*scene 4 of.*Node A wins/);
+    const [introduction, picture] = await Promise.all(
+      [".look-for", ".picture"].map((one) => seen.page.locator(one).boundingBox()),
+    );
+    expect(introduction!.y).toBeLessThan(picture!.y);
+    const listed = await seen.region("Messages on their way").getByRole("button").count();
+    expect([listed > 0, await seen.page.locator(".packet:visible").count()]).toEqual([true, listed]);
   });
+
+  test.for(["scenario=write", "seed=1&nodes=3", "seed=1&nodes=5"])(
+    "the diagram is the largest thing on a laptop's screen: %s",
+    async (link, { sandbox }) => {
+      const seen = await openFile(sandbox, link, { viewport: { width: 1366, height: 768 } });
+      const largest = await seen.page.evaluate(`{
+      const area = (one) => (({ width, top, bottom }) => width * (Math.min(bottom, innerHeight) - top))(one.getBoundingClientRect());
+      [...document.querySelectorAll(".panel")].sort((a, b) => area(b) - area(a))[0].className;
+    }`);
+      expect(largest).toContain("picture");
+    },
+  );
 
   test("a lesson says that nothing is committed until the first entry is", async ({ sandbox }) => {
     const seen = await openFile(sandbox, "");
@@ -199,7 +219,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     "the simulator opens with its newest event in sight, at a width of $width",
     async (viewport, { sandbox }) => {
       const seen = await openFile(sandbox, "", { viewport });
-      await seen.shows("That election took");
+      await seen.shows("Node A wins with a majority");
       expect(await seen.outOfSight(".scene, .node, .picture, .story li:first-child")).toEqual([]);
     },
   );
@@ -285,7 +305,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     await seen.page.evaluate(`location.hash = ${JSON.stringify(player.link)}`);
     await seen.press("Time out B now");
     await seen.shows("B times out", "What happened");
-    await seen.page.getByLabel("Group of C").selectOption("2");
+    await seen.press("Split off C");
     await seen.shows("The groups are AB and C", "What happened");
     await keyboard.press("Space");
     await seen.shows("Leader", "Node B");
