@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { followCredentials, readCredentials } from "../../../../cli/node/credential-files.ts";
 import { readToken } from "../../../../cli/support/arguments/secrets.ts";
+import { credentialWarnings } from "../../../../shared/http/access/credential-warnings.ts";
 import { parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
 
 let directory: string;
@@ -124,6 +125,20 @@ describe("a list of tokens", () => {
     expect(readList(content)).toMatchObject(tokens);
     expectWarned(cause);
   });
+
+  test.each<[string, string[], RegExp]>([
+    [`admin:\n${SECRET}\n`, [SECRET], /line 1 .* is a heading/],
+    [`${SECRET}\r\nadmin: \r\n`, [SECRET], /line 2 .* is a heading/],
+    [`admin\n${SECRET}\n`, ["admin", SECRET], /line 1 .* is short, but counts/],
+  ])(
+    "in the token file %j, a heading grants nothing, and any short line draws a warning",
+    (content, secrets, cause) => {
+      expect(readList(content)).toMatchObject(secrets.map((secret) => ({ secret })));
+      expectWarned(cause);
+      expect(credentialWarnings("file", content).join()).not.toContain("admin");
+      expect(parseSecrets("secret", content)).toHaveLength(2);
+    },
+  );
 
   test("a token file that looks like a mistake causes only one warning, even if it is reloaded", () => {
     const text = `admin ${SECRET}; all`;
