@@ -39,6 +39,11 @@ export function fromBase64(text: string): Uint8Array | null {
   return decode(text);
 }
 
+/** Decodes a client's base64, which may have line breaks: the encoders of Ruby and of coreutils insert them. */
+export function fromWrappedBase64(text: string): Uint8Array | null {
+  return fromBase64(text) ?? fromBase64(text.replace(/[\r\n]/g, ""));
+}
+
 /** A faster `fromBase64` for short-lived results. The result may be a view that keeps a larger buffer in memory. */
 export function viewOfBase64(text: string): Uint8Array | null {
   const bytes = (globalThis as unknown as Runtime).Buffer?.from(text, "base64");

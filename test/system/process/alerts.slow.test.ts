@@ -185,6 +185,25 @@ const CASES: Record<string, Case> = {
       await cluster.scrape(MINUTES);
     },
   },
+  "sessions and locks that use most of the limit": {
+    ids: "A",
+    fires: ["TooManySessions"],
+    async run(cluster) {
+      const { url } = await cluster.leader();
+      const send = async (path: string, body: unknown) =>
+        await (await fetch(`${url}/v1/${path}`, { method: "PUT", body: JSON.stringify(body) })).json();
+      for (let session = 0; session < 25; session++) {
+        const { ID } = (await send("session/create", {})) as { ID: string };
+        for (let first = 0; first < 1000; first += 50) {
+          const lock = (_: unknown, at: number) => ({
+            KV: { Verb: "lock", Key: `${session}/${first + at}`, Session: ID },
+          });
+          await send("txn", Array.from({ length: 50 }, lock));
+        }
+      }
+      await cluster.scrape(MINUTES);
+    },
+  },
   "a client without the token": {
     ids: "A",
     options: { token: "swordfish", timings },
