@@ -10,6 +10,10 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges]
+  # A node logs every write, and by default Docker keeps all logs. To log less, set RAFT_LOG_LEVEL to notice.
+  logging:
+    driver: json-file
+    options: { max-size: 20m, max-file: "3" }
 
 x-settings: &settings
   RAFT_PEERS: node1:8000,node2:8000,node3:8000

@@ -74,6 +74,8 @@ export interface NodeParts {
    * has a peer list, or appears in another node's list. A peer list alone adds no members to an existing cluster.
    */
   readonly onAlone?: (() => void) | undefined;
+  /** Called every few seconds while the node reads its data, before it serves. */
+  readonly onSlowStart?: ((message: string) => void) | undefined;
   /**
    * Returns advice on how a node with existing data can start afresh, or null if no advice is safe. `peers` are the other
    * members' addresses.

@@ -102,6 +102,15 @@ export async function serveNode(
     onPeer: (socket, peer) => connections.tagSocket(socket, peer),
     onStream,
   });
+  // The log shows a repeated refusal once a minute.
+  const onTooManyConnections: ListenOptions["onTooManyConnections"] = ({ message }) =>
+    report({
+      type: "refused",
+      peer: null,
+      address: null,
+      code: "too-many-connections",
+      message: `Warning: refusing new clients: ${message}`,
+    });
   const servers: HttpServer[] = [];
   const close = async (graceMs?: number): Promise<void> => {
     metrics.close();
@@ -109,7 +118,14 @@ export async function serveNode(
   };
   const open = async (clientsOnly: boolean, options: Omit<ListenOptions, "host" | "handler">) =>
     servers.push(
-      await listen({ host, handler: withPage(handler(clientsOnly)), hasFastPath, hasRoomFor, ...options }),
+      await listen({
+        host,
+        handler: withPage(handler(clientsOnly)),
+        hasFastPath,
+        hasRoomFor,
+        onTooManyConnections,
+        ...options,
+      }),
     );
   try {
     await open(false, { port, tls: listener, streams });

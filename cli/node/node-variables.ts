@@ -3,6 +3,7 @@ import { Command } from "commander";
 import { parseTimings } from "../../shared/config/timings.ts";
 import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
+import { warn } from "../../shared/text/warn.ts";
 import { warnOfMisspeltVariables } from "../support/arguments/misspelt-variables.ts";
 import { variableText } from "../support/arguments/variables.ts";
 import { commandLine } from "../support/terminal/shell-text.ts";
@@ -72,6 +73,12 @@ function readVariables(command: Command): void {
   );
   for (const option of fromVariables(command))
     if (CONFLICTS[option.attributeName() as keyof GivenFlags]?.(typed, all)) unset(option);
+  // Release 0.11 ignored RAFT_LOG_LEVEL, so a value that was meant for another program must not stop the node.
+  const level = fromVariables(command).find(({ long }) => long === "--log-level");
+  if (level !== undefined && all.logLevel !== "info" && all.logLevel !== "notice") {
+    warn(`RAFT_LOG_LEVEL is ${JSON.stringify(all.logLevel)}, and is ignored: set it to info or notice`);
+    unset(level);
+  }
   // Accept RAFT_LOG=verbose, as nodes on Cloudflare Workers do.
   if (all.log === "verbose" && typed.log === undefined)
     command.setOptionValueWithSource("log", "text", "env").setOptionValueWithSource("verbose", true, "env");

@@ -1,9 +1,11 @@
 import type { Writable } from "node:stream";
 
+const NO_SPACE: readonly unknown[] = ["ENOSPC", "EDQUOT", "EFBIG"];
+
 /**
  * Writes lines to stdout without waiting for the reader, because logging must never block a node. Lines for a slow reader
- * are buffered up to a limit. Beyond that they are dropped, and their count is printed later. After a write error (EPIPE, a
- * full disk) all lines are dropped.
+ * are buffered up to a limit. Beyond that they are dropped, and their count is printed later. Lines are lost while the disk
+ * is full. After any other write error, such as EPIPE, all lines are dropped.
  */
 export class LineOutput {
   readonly #stream: Writable;
@@ -16,8 +18,8 @@ export class LineOutput {
     this.#stream = stream;
     this.#limit = limit;
     this.#dropNotice = dropNotice;
-    stream.on("error", () => {
-      this.#closed = true;
+    stream.on("error", ({ code }: NodeJS.ErrnoException) => {
+      if (!NO_SPACE.includes(code)) this.#closed = true;
     });
   }
 

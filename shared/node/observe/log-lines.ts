@@ -12,6 +12,8 @@ export interface LogLinesOptions {
   readonly format: "text" | "json";
   /** Logs every event and every entry, without a rate limit. */
   readonly verbose: boolean;
+  /** @internal Omits the lines about commands, unless `verbose` is set. */
+  readonly omitsCommands?: boolean;
   /** Returns the timestamp for JSON lines, in milliseconds since the epoch. */
   readonly wallTime: () => number;
   /** Writes one line, which has no trailing newline. Must not throw. */
@@ -27,6 +29,7 @@ const STEPS = {
 /** Filters a node's events and formats them as log lines. */
 export class LogLines {
   readonly #options: LogLinesOptions;
+  readonly #omitsCommands: boolean;
   readonly #rate = new EntryRate();
   readonly #refusals = new RefusalFilter();
   readonly #lateWakes = new LateWakes();
@@ -36,12 +39,14 @@ export class LogLines {
 
   constructor(options: LogLinesOptions) {
     this.#options = options;
+    this.#omitsCommands = options.omitsCommands === true && !options.verbose;
   }
 
   /** Handles one event. Events arrive in `now` order. */
   report(event: NodeEvent): void {
     const { now, trace } = event;
     this.poll(now);
+    if (this.#omitsCommands && "ordinal" in trace) return;
     if ("ordinal" in trace) this.#note(STEPS[trace.type], trace.ordinal, "leader" in trace && trace.leader);
     if (trace.type === "stopped") this.poll(now, true);
     if (this.#options.verbose || this.#admit(event))
@@ -56,6 +61,7 @@ export class LogLines {
 
   /** An `EntryCounter`: counts commands when there are too many to show. */
   count(step: EntryStep, count: number, ordinal: number, leader: boolean, now: number): boolean {
+    if (this.#omitsCommands) return true;
     this.#sumUpEntries(now, false);
     if (!this.#rate.count(step, count)) return false;
     this.#note(step, ordinal, leader);
