@@ -18,3 +18,7 @@ test("a member's announced address is probed if the log's address is older than 
 test.for([true, false])("a proxy in the peer list is not bypassed (direct contact: %s)", (isDirect) => {
   expect(movesWith(PROXY, isDirect)).toEqual([]);
 });
+
+test("the address of the last contact, such as a host name, is probed if the log's address is older", () => {
+  expect(movesWith(OLD, false)).toEqual([PROXY]);
+});
