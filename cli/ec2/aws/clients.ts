@@ -35,7 +35,7 @@ export async function openClients(region: string | undefined, silenceMs: number 
       const profile = process.env.AWS_PROFILE;
       const cause = profile ? ` (the profile ${profile} has none, or does not exist)` : "";
       throw usageError(
-        `no region is set${cause}: pass --region (for example, --region us-east-1) or set AWS_REGION`,
+        `no region is set${cause}: pass --region with the region that your AWS console shows, or set AWS_REGION`,
       );
     }),
     ec2,

@@ -162,7 +162,9 @@ function refusalOf(error: unknown, { action, cluster, region, subject }: ErrorCo
   }
   if (!DENIED.test(code) && httpStatus(error) !== 403) return null;
   const remedy = /explicit deny|service control policy/.test(said)
-    ? "an account or organization policy denies it, so adding permissions will not help; ask the administrator what is allowed"
+    ? "an account or organization policy denies it, so adding permissions will not help; " +
+      `if the account is limited to one region and that is not ${region}, pass its region as --region; ` +
+      "otherwise ask the administrator what is allowed"
     : "grant it to your IAM user or role; " +
       `\`${ec2Line("doctor", cluster, region)} --policy\` prints a policy with all required permissions`;
   return [

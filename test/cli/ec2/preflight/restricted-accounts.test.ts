@@ -187,5 +187,8 @@ describe("an account that demands encryption and IMDSv2", () => {
     const { error } = await d.up();
     expect(error?.message).toContain(why);
     expect(error?.message).not.toContain("doctor");
+    expect(error?.message).toMatch(
+      /limited to one region and that is not [a-z]+-[a-z]+-\d, pass its region as --region/,
+    );
   });
 });
