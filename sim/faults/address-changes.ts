@@ -10,7 +10,7 @@ const farRoundTrip = { low: 0.25, high: 0.6 };
 
 /**
  * Address faults: a new machine may announce a wrong address at first, or be far away, and a member may move. The peer
- * lists do not change.
+ * lists of the existing machines do not change.
  *
  * The guarantee: a join still completes, and eventually every stored address leads to its member.
  */
