@@ -81,7 +81,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     await seen.press(`Crash ${old}`);
     const next = await seen.leader(old);
     const lane = (name: string) => () =>
-      seen.page.getByRole("list", { name: `History of ${name}` }).textContent();
+      seen.page.getByRole("list", { name: `History of ${name}`, exact: true }).textContent();
     const POLLING = { timeout: 10_000 };
     await expect.poll(lane(old), POLLING).toMatch(/Leader, term \d+Down$/);
     await expect
