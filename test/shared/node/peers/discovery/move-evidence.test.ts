@@ -22,3 +22,13 @@ test.for([true, false])("a proxy in the peer list is not bypassed (direct contac
 test("the address of the last contact, such as a host name, is probed if the log's address is older", () => {
   expect(movesWith(OLD, false)).toEqual([PROXY]);
 });
+
+test.for([
+  ["the member still announces", PROXY, PROXY],
+  ["has TLS", "https://proxy.example", NEW],
+] as const)("an earlier contact does not bypass a proxy in the log that %s", ([, stored, text]) => {
+  const contact = { storeId: "store", address: "http://direct.example", stored, text, isDirect: false };
+  expect(possibleMoves({ usual: stored, stored, contact, latest: { text }, sightings: [] }, false)).toEqual(
+    [],
+  );
+});
