@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vit
 import { followCredentials, readCredentials } from "../../../../cli/node/credential-files.ts";
 import { readToken } from "../../../../cli/support/arguments/secrets.ts";
 import { credentialWarnings } from "../../../../shared/http/access/credential-warnings.ts";
-import { parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
+import { followed, parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
 
 let directory: string;
 beforeAll(() => {
@@ -139,6 +139,29 @@ describe("a list of tokens", () => {
       expect(parseSecrets("secret", content)).toHaveLength(2);
     },
   );
+
+  test.each(["admin:\n", `PRODUCTION_CLUSTER_TOKEN:\n${SECRET}`])(
+    "the token file %j counts whole, with a warning",
+    (content) => {
+      expect(readList(content)).toMatchObject(
+        content
+          .trim()
+          .split("\n")
+          .map((secret) => ({ secret })),
+      );
+      expectWarned(/looks like a heading/);
+    },
+  );
+
+  test("a heading does not become the token when its secret is removed", () => {
+    let text = `admin:\n${SECRET}\n`;
+    const tokens = followed(
+      () => text,
+      (content) => parseTokens("token", content),
+    );
+    text = "admin:\n\n";
+    expect(tokens()).toMatchObject([{ secret: SECRET }]);
+  });
 
   test("a token file that looks like a mistake causes only one warning, even if it is reloaded", () => {
     const text = `admin ${SECRET}; all`;
