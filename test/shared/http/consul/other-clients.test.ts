@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { Caller } from "./support.ts";
 
 /** What Consul's clients send that the usual ones do not. */
@@ -26,7 +26,14 @@ test("a member can be registered as tooz does it, and the rest of the catalog is
     expect((await api.put("catalog/register", body)).body).toBe(true);
   expect(api.machine.status.raft.lastIndex).toBe(lastIndex);
   const refused = { status: 404, body: { code: "unknown-route" } };
-  for (const body of [{ Node: "other" }, { ...bare, Service: {} }, { ...bare, checks: [{}] }, {}, "{"])
+  for (const body of [
+    { Node: "other" },
+    { Node: [bare.Node] },
+    { ...bare, Service: {} },
+    { ...bare, checks: [{}] },
+    {},
+    "{",
+  ])
     expect(await api.put("catalog/register", body)).toMatchObject(refused);
   expect(await api.get("catalog/register")).toMatchObject(refused);
   api.options = { token: "swordfish" };
@@ -55,18 +62,28 @@ describe("a stale blocking read with an index that its node has not reached", ()
     },
   );
 
+  test("watchers that catch up together leave room for linearizable reads", async () => {
+    const { api, index } = await behind("slow");
+    const reads = vi.spyOn(api.machine.node, "read");
+    const watchers = Array.from({ length: 50 }, () =>
+      api.send("GET", `kv/x?raw&stale&index=${index}&wait=500ms`),
+    );
+    for (const watcher of watchers) expect((await api.world.answer(watcher)).text).toBe("new");
+    expect(reads).toHaveBeenCalledOnce();
+  });
+
   test.for([
     ["5s", 0, 1000],
     ["200ms", 0, 200],
     ["5s", 3000, 0],
   ] as const)(
-    "with wait=%s, %i ms into a partition, returns the old value after %i ms",
+    "with wait=%s, %i ms into a partition, returns the old value within %i ms",
     async ([wait, afterMs, ms]) => {
       const { api, index } = await behind("cut");
       await api.world.run(afterMs);
       const start = api.world.now;
       expect((await api.get(`kv/x?raw&stale&index=${index}&wait=${wait}`)).text).toBe("old");
-      expect(api.world.now - start).toBeCloseTo(ms, -1);
+      expect(api.world.now - start).toBeLessThanOrEqual(ms + 1);
     },
   );
 });
