@@ -3,7 +3,7 @@ import type { RolePhase } from "../evidence/journal.ts";
 import { escapeHtml, shortened } from "../evidence/words.ts";
 import { IDS } from "../harness/harness.ts";
 
-/** The web UI's colors. A term's color is a stripe, and the tint of a follower or a committed entry. */
+/** The web UI's colors. A term's color is a stripe, and the tint of a committed entry. */
 const TERM_COLOURS = ["#54245e", "#1f6fd0", "#9a34b8", "#6f5b52", "#0b86b8", "#1b2f7a", "#b04bb3", "#5a5fe0"];
 const GREY = "#535c70";
 const INK = "#171c2b";
@@ -22,7 +22,7 @@ const MAX_TICKS = 10;
 /** A candidate may last only a millisecond. */
 const MIN_CANDIDATE_WIDTH = 8;
 
-type BoxStyle = "solid" | "tinted" | "dashed" | "down";
+type BoxStyle = "solid" | "plain" | "tinted" | "dashed" | "down";
 
 /** Draws a timeline with a row for each node, which shows its role at each moment. */
 export function timelinePicture(
@@ -48,7 +48,7 @@ export function timelinePicture(
       if (width === 0) return [];
       const shownTerm = state === "Leader" || state === "Follower" || state === "Candidate" ? term : null;
       const style =
-        state === "Leader" ? "solid" : state === "Follower" ? "tinted" : state === "Down" ? "down" : "dashed";
+        state === "Leader" ? "solid" : state === "Follower" ? "plain" : state === "Down" ? "down" : "dashed";
       const names =
         shownTerm === null ? [state] : [`${state}, term ${term}`, `${state[0]} ${term}`, `${term}`];
       const wall = isCutOff
@@ -129,6 +129,7 @@ function box(
   const margin = Math.min(8, (width - name.length * CHARACTER) / 2 + 1);
   const paint = {
     solid: `fill="${ACCENT}"`,
+    plain: `fill="${GREY}" fill-opacity="0.16"`,
     tinted: `fill="${colour}" fill-opacity="0.16"`,
     dashed: `fill="#fff" stroke="${colour}" stroke-dasharray="4 3"`,
     down: `fill="${RED}" fill-opacity="0.2"`,

@@ -68,6 +68,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
         expect(await axeFindings(seen), `${title} ${theme}`).toEqual([]);
       }
     }
+    expect(await seen.page.innerText("main")).not.toContain("committed SET x=5");
   });
 
   test("after a crash of the leader, the last minute shows the old leader, the gap and the new one", async ({
