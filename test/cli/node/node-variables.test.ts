@@ -22,8 +22,9 @@ test.each(nodeCommand().options.map((option) => [option.long!, option] as const)
   "the flag %s can be set by an environment variable",
   (flag, option) => {
     const name = `RAFT${flag.slice(1).replaceAll("-", "_").toUpperCase()}`;
-    const typed = parse({}, option.required ? `${flag} x,y` : flag).opts();
-    expect(parse({ [name]: option.required ? "x,y" : "true" }).opts()).toEqual(typed);
+    const value = flag === "--log-level" ? "notice" : "x,y";
+    const typed = parse({}, option.required ? `${flag} ${value}` : flag).opts();
+    expect(parse({ [name]: option.required ? value : "true" }).opts()).toEqual(typed);
   },
 );
 

@@ -48,6 +48,7 @@ test("the flags used in the student lab assignment are enough to configure a nod
     hostNames: [],
     verbose: false,
     logFormat: "text",
+    logLevel: "info",
   });
 });
 
