@@ -79,7 +79,7 @@ export const election: SimScenario = {
     );
     yield () => simulation.leader !== undefined;
     yield simulation.scene(
-      `Node ${id} wins with a majority.`,
+      `Node ${id} leads, elected by a majority.`,
       `A candidate needs only ${majorityOf(3)} of the 3 votes. Two majorities always share a node, and that node votes only once, so a term cannot have two leaders. Press Back to see each step again.`,
       `${id} votes`,
     );

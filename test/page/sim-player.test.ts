@@ -166,7 +166,7 @@ test("by default, the simulator plays one election step by step, and rests at it
   }
   expect([...shownMs.keys()].join(" ")).toMatch(/^Every node starts.* requests votes.* vote for node A\.$/);
   expect(Math.min(...shownMs.values())).toBeGreaterThan(1000);
-  expect([player.scene?.title, player.isPlaying]).toEqual(["Node A wins with a majority.", false]);
+  expect([player.scene?.title, player.isPlaying]).toEqual(["Node A leads, elected by a majority.", false]);
 });
 
 test("after Back, the first lesson pauses at every scene", () => {

@@ -86,7 +86,7 @@ test("the election lesson's text matches the simulated states", () => {
     [/starts as a follower/, "F0:/0 F0:/0 F0:/0 ---"],
     [/^Node A times out first.*term 1.*voted for itself/, "C1:/0 F0:/0 F0:/0 A--"],
     [/^Nodes B and C vote for node A/, "C1:/0 F1:/0 F1:/0 AAA"],
-    [/^Node A wins with a majority.*2 of the 3/, "L1:1/0 F1:/0 F1:/0 AAA"],
+    [/^Node A leads, elected by a majority.*2 of the 3/, "L1:1/0 F1:/0 F1:/0 AAA"],
     [/^Heartbeats/, "L1:1/1 F1:1/1 F1:1/1 AAA"],
   ]);
   expect(start!.said.match(/\d+(?= ms)/g)!.map(Number)).toEqual(start!.waits);

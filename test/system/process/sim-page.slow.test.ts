@@ -176,7 +176,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
   }) => {
     const seen = await openFile(sandbox, "", { viewport: WINDOWS[0]!.viewport });
     await seen.shows("Candidate", "Node A");
-    await seen.shows(/With Raft, several computers.*scene 4 of.*Node A wins/);
+    await seen.shows(/With Raft, several computers.*scene 4 of.*Node A leads/);
     const [introduction, picture] = await Promise.all(
       [".look-for", ".picture"].map((one) => seen.page.locator(one).boundingBox()),
     );
@@ -219,7 +219,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     "the simulator opens with its newest event in sight, at a width of $width",
     async (viewport, { sandbox }) => {
       const seen = await openFile(sandbox, "", { viewport });
-      await seen.shows("Node A wins with a majority");
+      await seen.shows("Node A leads, elected by a majority");
       expect(await seen.outOfSight(".scene, .node, .picture, .story li:first-child")).toEqual([]);
     },
   );
