@@ -79,7 +79,7 @@ const bad: fc.Arbitrary<unknown> = fc.oneof(
     { put: "a", base64: "=" },
     { put: "a", base64: "QQ" },
     { put: "a", base64: "Q Q=" },
-    { put: "a", base64: "Zm9v\n" },
+    { put: "a", base64: "Zm9v\t" },
     { put: "a", value: "1", base64: "MQ==" },
     { delete: "a", cas: 1, recurse: true },
     { delete: "", recurse: false },
