@@ -27,10 +27,10 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
   );
   const elsewhere = (process.env.PATH ?? "").split(delimiter).filter((path) => !path.startsWith(CHECKOUT));
   const env = {
-    // Leave out the settings that `npm run` has taken from the checkout.
+    // Leave out the settings that `npm run` and Vitest have taken from the checkout.
     ...Object.fromEntries(
       Object.entries(process.env).filter(
-        ([name]) => !/^(VITEST|npm_config_(local_prefix|allow_scripts))/.test(name),
+        ([name]) => !/^(VITEST|CLOUDFLARE_LOAD_|npm_config_(local_prefix|allow_scripts))/.test(name),
       ),
     ),
     PATH: [join(tools, "node_modules", binary, "bin"), ...elsewhere].join(delimiter),
