@@ -52,7 +52,7 @@ export function followCredentials(
   const reread = (): void => {
     try {
       const text = readValidText(flag, file);
-      checkSuccessor(inForce, text);
+      if (flag === "--token-file") checkSuccessor(inForce, text);
       // Apply new content only after two identical reads, because a half-written line could grant the wrong permissions.
       if (text === readLast && (text !== inForce || lastError !== "")) {
         inForce = text;

@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
 import { authorization } from "../../shared/http/access/auth.ts";
 import type { CredentialText } from "../../shared/http/access/credentials.ts";
-import { followed, parseSecrets } from "../../shared/http/access/credentials.ts";
+import { followedSecrets } from "../../shared/http/access/credentials.ts";
 import { RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
@@ -78,7 +78,7 @@ export class HttpTransport implements Transport {
       maxCachedSessions: 0,
       ...verifiedBy(secureContext),
     });
-    if (secret !== undefined) this.#secret = followed(secret, (text) => parseSecrets("secret", text)[0]);
+    if (secret !== undefined) this.#secret = followedSecrets(secret, ([first]) => first);
   }
 
   /** The authorization header with the cluster's secret. Empty if there is no secret. */

@@ -2,7 +2,7 @@ import type { HandlerOptions } from "../handler-options.ts";
 import { httpError } from "../http-error.ts";
 import type { HttpRequest } from "../request.ts";
 import { Access, FULL_ACCESS } from "./access.ts";
-import { followed, parseSecrets, parseTokens } from "./credentials.ts";
+import { followed, followedSecrets, parseTokens } from "./credentials.ts";
 
 /**
  * The handler options that decide how requests are authenticated. The cluster's `secret` opens all routes, and a `token`
@@ -34,9 +34,7 @@ export function guards(options: AuthOptions): Guards {
   const secrets =
     secret === undefined
       ? null
-      : followed(secret, (text) =>
-          parseSecrets("secret", text).map((one) => ({ secret: one, access: FULL_ACCESS })),
-        );
+      : followedSecrets(secret, (all) => all.map((one) => ({ secret: one, access: FULL_ACCESS })));
   const tokens =
     token === undefined
       ? null

@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { followCredentials, readCredentials } from "../../../../cli/node/credential-files.ts";
 import { readToken } from "../../../../cli/support/arguments/secrets.ts";
+import { HttpTransport } from "../../../../ec2-node/peers/transport.ts";
+import { guards } from "../../../../shared/http/access/auth.ts";
 import { credentialWarnings } from "../../../../shared/http/access/credential-warnings.ts";
 import { followed, parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
 
@@ -161,6 +163,20 @@ describe("a list of tokens", () => {
     );
     text = "admin:\n\n";
     expect(tokens()).toMatchObject([{ secret: SECRET }]);
+  });
+
+  test("a rotation of the nodes' secret can be undone if the old secret ends with a colon", () => {
+    const both = `${SECRET}\nswordfish:`;
+    const file = saved(both);
+    const { text, reread } = followCredentials("--secret-file", file, both, () => undefined);
+    const { raft } = guards({ secret: text });
+    const transport = new HttpTransport({ secret: text });
+    writeFileSync(file, "swordfish:\n");
+    reread();
+    reread();
+    expect(transport.credentials).toEqual({ authorization: "Bearer swordfish:" });
+    const headers = { authorization: `Bearer ${SECRET}` };
+    expect(() => raft(new Request("http://node/", { headers }))).toThrow("not the cluster's secret");
   });
 
   test("a token file that looks like a mistake causes only one warning, even if it is reloaded", () => {
