@@ -67,6 +67,6 @@ jobs:
       - name: List the slow tests that need only Node
         if: contains(matrix.run, 'SLOW_FILES')
         run: |
-          omitted='/(lab-(class|entries|figure-2|judges|report|students)|nginx|boot-volume)\.slow'
+          omitted='/(lab-(class|entries|figure-2|judges|report|solo|students)|nginx|boot-volume)\.slow'
           echo "SLOW_FILES=$(git ls-files 'test/*.slow.test.ts' | grep -Ev "$omitted" | xargs)" >> "$GITHUB_ENV"
       - run: ${{ matrix.run }}

@@ -45,7 +45,17 @@ export function withPrintedError(reason: string, observer: Observer, node?: stri
   return !error || reason.includes(error.text) ? reason : `${reason}. ${error.id} printed: ${error.text}`;
 }
 
-function errorsIn(lines: readonly Line[]): PrintedError[] {
+/** Returns the line of a dead node's output that most likely says why it exited. */
+export function lastError(lines: readonly Line[]): string | undefined {
+  const texts = lines.map(({ text }) => text).filter((text) => /^\S/.test(text) && !FRAME.test(text));
+  return (
+    texts.findLast((text) => EXCEPTION.test(text)) ??
+    texts.findLast((text) => COMPLAINT.test(text)) ??
+    texts.at(-1)
+  );
+}
+
+export function errorsIn(lines: readonly Line[]): PrintedError[] {
   const errors: PrintedError[] = [];
   let hasEndedThread = false;
   for (const [at, line] of lines.entries()) {

@@ -93,6 +93,8 @@ export interface Failure {
   readonly code: RuleName;
   /** For the code `breaks-rule`: the keys of the broken rules in figure-2.ts. */
   readonly rules?: readonly string[];
+  /** For the code `breaks-rule`: the failure of each rule by itself. The fields below join them. */
+  readonly broken?: readonly BrokenRule[];
   readonly evidence: string;
   /** The node behaviour that led to the failure, or null if the RPCs do not show it. */
   readonly cause: string | null;
@@ -101,6 +103,10 @@ export interface Failure {
   readonly rule: string;
   readonly section: string;
   readonly hint: string;
+}
+
+export interface BrokenRule extends Pick<Failure, "evidence" | "cause" | "exchanges" | "rule" | "hint"> {
+  readonly key: string;
 }
 
 export interface NodeResult extends Pick<RolePhase, "id" | "state" | "term"> {

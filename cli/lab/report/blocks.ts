@@ -10,7 +10,7 @@ import { logsPicture, NARROW_WIDTH, timelinePicture } from "./pictures.ts";
 
 /** A part of the report, which becomes HTML and Markdown (formats.ts). All texts are plain. */
 export type ReportBlock =
-  | { readonly type: "heading"; readonly level: 1 | 2; readonly text: string }
+  | { readonly type: "heading"; readonly level: 1 | 2 | 3; readonly text: string }
   | { readonly type: "byline"; readonly name: string; readonly text: string }
   | { readonly type: "text"; readonly text: string; readonly label?: string }
   | { readonly type: "list"; readonly items: readonly string[] }
@@ -114,15 +114,23 @@ function uncheckedBlocks({ unchecked }: LabResult): ReportBlock[] {
 }
 
 function firstFailure({ number, title, failure }: ScenarioResult): ReportBlock[] {
-  const { code, evidence, cause, hint, exchanges } = failure!;
+  const [{ code, evidence, cause, hint, exchanges }] = sectionsOf(failure) as [Failure];
+  const [key, ...others] = failure!.rules ?? [];
   return [
     labelled([
-      `First failure, in ${number}. ${title} (${code})`,
+      `First failure, in ${number}. ${title} (${key === undefined ? code : `${code}: ${key}`})`,
       cause === null ? evidence : `${evidence}. ${cause}`,
     ]),
     labelled(["Hint", hint]),
     ...linesBlock(EXCHANGES_TITLE, exchangeLines(exchanges), true),
+    ...(others.length === 0 ? [] : [labelled(["Also broken in this scenario", others.join(", ")])]),
   ];
+}
+
+/** Splits a failure into one for each broken rule. `heading` is set if the failure names rules. */
+export function sectionsOf(failure: Failure | null): (Failure & { readonly heading?: string })[] {
+  if (failure?.broken === undefined) return failure === null ? [] : [failure];
+  return failure.broken.map((rule) => ({ ...failure, ...rule, heading: `Broken rule: ${rule.key}` }));
 }
 
 function linesBlock(title: string, lines: readonly string[], isOpen = false): ReportBlock[] {
@@ -189,8 +197,13 @@ function scenarioBlocks(scenario: ScenarioResult, lab: LabResult): ReportBlock[]
   );
   return [
     ...intro,
-    ...failureParts(failure).map(labelled),
-    ...linesBlock(EXCHANGES_TITLE, exchangeLines(failure?.exchanges ?? [])),
+    ...sectionsOf(failure).flatMap((section): ReportBlock[] => [
+      ...(section.heading === undefined
+        ? []
+        : [{ type: "heading", level: 3, text: section.heading } as const]),
+      ...failureParts(section).map(labelled),
+      ...linesBlock(EXCHANGES_TITLE, exchangeLines(section.exchanges)),
+    ]),
     ...rolesChart(scenario, lab),
     ...(nodes.some(({ log }) => log?.length) ? [picture((width) => logsPicture(nodes, width))] : []),
     ...(rows.length > 0 ? [table(["Node", "State", "Term", "commitIndex", "Log"], rows)] : []),
@@ -225,8 +238,7 @@ export function lineText({ atMs, id, text }: Line): string {
   return `${(atMs / 1000).toFixed(2).padStart(6)} s  ${(id ?? "lab").padEnd(3)}  ${text}`;
 }
 
-export function failureParts(failure: Failure | null): [label: string, text: string][] {
-  if (failure === null) return [];
+export function failureParts(failure: Failure): [label: string, text: string][] {
   return [
     ["Evidence", failure.evidence],
     ...(failure.cause === null ? [] : [["Cause", failure.cause] as [string, string]]),

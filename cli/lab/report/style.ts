@@ -5,6 +5,7 @@ html { background: var(--paper); color: var(--ink); font: 15px/1.5 system-ui, sa
 body { margin: 20px auto; padding: 16px 24px; border: 1px solid var(--line); border-radius: 10px; background: var(--sheet); }
 h1 { margin: 0; font-size: 22px; }
 h2 { margin: 32px 0 0; padding-top: 12px; border-top: 1px solid var(--line); font-size: 18px; break-after: avoid; }
+h3 { margin: 20px 0 0; font-size: 15px; break-after: avoid; }
 p { margin: 8px 0; overflow-wrap: anywhere; }
 a { color: var(--accent); }
 table { margin: 12px 0; border-collapse: collapse; font-size: 14px; text-align: left; }

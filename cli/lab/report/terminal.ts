@@ -1,15 +1,26 @@
 import { join } from "node:path";
 import type { LabResult, ScenarioResult } from "../cluster/result.ts";
-import { coverageLine, exchangeLines, failureParts, headingOf, lineText, listsUnchecked } from "./blocks.ts";
+import {
+  coverageLine,
+  exchangeLines,
+  failureParts,
+  headingOf,
+  lineText,
+  listsUnchecked,
+  sectionsOf,
+} from "./blocks.ts";
 
 export function scenarioLines(scenario: ScenarioResult): string[] {
   const { sentences, failure } = scenario;
   const lines = [
     ...sentences,
-    ...failureParts(failure).map((part) => part.join(": ")),
-    ...exchangeLines(failure?.exchanges ?? []),
+    ...sectionsOf(failure).flatMap((section) => [
+      ...(section.heading === undefined ? [] : ["", section.heading]),
+      ...failureParts(section).map((part) => part.join(": ")),
+      ...exchangeLines(section.exchanges),
+    ]),
   ];
-  return [headingOf(scenario), ...lines.map((line) => `   ${line}`), ""];
+  return [headingOf(scenario), ...lines.map((line) => line && `   ${line}`), ""];
 }
 
 export function closingLines(lab: LabResult): string[] {

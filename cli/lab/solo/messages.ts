@@ -68,12 +68,14 @@ export function kindOf({ rpc, body }: SampleRequest): string {
 
 /** Returns the number that a program may use for A, which is 0 or 1, from one of A's requests. */
 function firstNumberIn({ body }: SampleRequest): number {
-  return [...flatFields(body)].some(([name, value]) => SENDER_FIELD.test(name) && String(value) === "0")
+  return [...flatFields(body)].some(
+    ([name, value]) => SENDER_FIELD.test(name) && /^\D*0$/.test(String(value)),
+  )
     ? 0
     : 1;
 }
 
-/** Replaces a node's id or port. A program may number the nodes from `first`. */
+/** Replaces a node's id or port. A program may number the nodes from `first`, as in 1 or node1. */
 function renamed(
   name: string,
   value: unknown,
@@ -82,8 +84,9 @@ function renamed(
 ): unknown {
   const numberOf = ({ id }: Identity): number => "ABC".indexOf(id) + first;
   for (const [before, after] of pairs) {
-    const isNumbered = ID_FIELD.test(name) && String(value) === String(numberOf(before));
-    if (isNumbered) return typeof value === "number" ? numberOf(after) : String(numberOf(after));
+    const [, prefix, number] = (ID_FIELD.test(name) && /^([a-z_-]*)(\d)$/i.exec(String(value))) || [];
+    if (Number(number) === numberOf(before))
+      return typeof value === "number" ? numberOf(after) : `${prefix}${numberOf(after)}`;
     if (value === before.port) return after.port;
     if (typeof value !== "string") continue;
     const text = value
@@ -187,4 +190,14 @@ export function otherChanges(before: unknown, after: unknown, areReplies = false
       changes.set(name, Number(value) - Number(earlier.get(name)));
   }
   return changes;
+}
+
+/** Skips the scenario if a field of AppendEntries changes in a way that the lab cannot imitate. */
+export function needKnownFields(before: SampleRequest, after: SampleRequest): void {
+  const [name] = otherChanges(before.body, after.body).keys();
+  const spelled = JSON.stringify(after.body)
+    .match(/\w+(?=":)/g)
+    ?.find((key) => key.replaceAll("_", "").toLowerCase() === name);
+  const lack = after.rpc.prevLogIndex === null ? "AppendEntries has no prevLogIndex, and " : "";
+  need(name === undefined, `${lack}the lab does not understand the field ${spelled} of AppendEntries`);
 }

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { readEntry } from "../evidence/entry.ts";
 import type { Exchange } from "../evidence/exchange.ts";
 import type { Identity, SampleReply, SampleRequest } from "./messages.ts";
@@ -17,6 +18,7 @@ export interface NodeCall extends SampleRequest {
 export type Network = (call: NodeCall) => boolean | Promise<void>;
 
 export const ALL: Network = () => true;
+export const NONE: Network = () => false;
 export const PRE_VOTES: Network = ({ rpc }) => rpc.type === "pre-vote";
 export const VOTES: Network = ({ rpc }) => rpc.type === "pre-vote" || rpc.type === "vote";
 
@@ -33,6 +35,12 @@ export class Samples {
   growing: readonly string[] = [];
   /** Those of them that count only the entries of the call. */
   counting: readonly string[] = [];
+  /** Those of them that count the follower's whole log, even beyond what the call confirms. */
+  measuring: readonly string[] = [];
+  /** Whether the lab has seen the node refuse a second candidate. If not, a reply that reads as a vote proves nothing. */
+  refusesSecondVote = false;
+  /** Whether the node can vote in a term that it has already reached. If not, its refusals do not depend on votedFor. */
+  votesInOwnTerm = false;
 
   addRequest(call: SampleRequest): void {
     const { type, term, prevLogIndex, prevLogTerm } = call.rpc;
@@ -56,7 +64,8 @@ export class Samples {
 
   /** Returns the number of entries that an index of a request stands for. A missing index stands for 0. */
   position({ rpc }: SampleRequest, field: "prevLogIndex" | "lastLogIndex" | "leaderCommit"): number {
-    return (rpc[field] ?? 0) - (this.requests.get(rpc.type)?.rpc[field] ?? 0);
+    const empty = this.requests.get(rpc.type)?.rpc[field] ?? 0;
+    return (rpc[field] ?? empty) - empty;
   }
 }
 
@@ -81,10 +90,18 @@ export class PlayedPeer implements Identity {
     return (position > 0 && readEntry(this.log[position - 1]).term) || undefined;
   }
 
+  /** The number of entries before those of an AppendEntries. Without prevLogIndex, new entries belong at the end. */
+  before(call: SampleRequest): number {
+    if (call.rpc.prevLogIndex !== null) return this.#samples.position(call, "prevLogIndex");
+    const known = this.log.findIndex((entry) => isDeepStrictEqual(entry, rawEntries(call)[0]));
+    return known < 0 ? this.log.length : known;
+  }
+
   /** Whether the log has the entry that precedes those of an AppendEntries. */
   fits(call: SampleRequest): boolean {
-    const prev = this.#samples.position(call, "prevLogIndex");
-    return prev === 0 || this.termAt(prev) === call.rpc.prevLogTerm;
+    const prev = this.before(call);
+    const term = this.termAt(prev);
+    return prev === 0 || (prev <= this.log.length && term === (call.rpc.prevLogTerm ?? term));
   }
 
   /** Handles a call. Returns null if the lab does not know how the program would respond. */
@@ -92,6 +109,7 @@ export class PlayedPeer implements Identity {
     const { type, term } = call.rpc;
     const yes = this.#samples.reply(call, "yes");
     if (yes === undefined || term === null) return null;
+    const prev = this.before(call);
     if (term > this.term && type !== "pre-vote") Object.assign(this, { term, votedFor: null });
     const isYes = term >= this.term && (type === "append" ? this.#append(call) : this.#vote(call));
     const refusal = term < this.term ? "stale" : "no";
@@ -102,10 +120,11 @@ export class PlayedPeer implements Identity {
       return null;
     // Some programs grant a pre-vote in the term that the request names.
     const echoesTerm = type === "pre-vote" && isYes && yes.term === yes.request.rpc.term;
-    const prev = this.#samples.position(call, "prevLogIndex");
-    const { growing, counting } = this.#samples;
+    const { growing, counting, measuring } = this.#samples;
+    const confirmed = (name: string): number =>
+      (counting.includes(name) ? 0 : prev) + call.rpc.entries.length;
     const grown = (name: string): number =>
-      Number(flatFields(yes.body).get(name)) + (counting.includes(name) ? 0 : prev) + call.rpc.entries.length;
+      Number(flatFields(yes.body).get(name)) + (measuring.includes(name) ? this.log.length : confirmed(name));
     const more = new Map((type === "append" && isYes ? growing : []).map((name) => [name, grown(name)]));
     const body = replyTo(call, sample, { term: echoesTerm ? term : this.term, isYes, more });
     return { status: sample.status, body };
@@ -124,7 +143,7 @@ export class PlayedPeer implements Identity {
 
   #append(call: NodeCall): boolean {
     if (!this.fits(call)) return false;
-    const prev = this.#samples.position(call, "prevLogIndex");
+    const prev = this.before(call);
     for (const [at, entry] of rawEntries(call).entries())
       if (this.termAt(prev + at + 1) !== readEntry(entry).term)
         this.log = [...this.log.slice(0, prev + at), entry];

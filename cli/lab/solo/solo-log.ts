@@ -3,8 +3,10 @@ import { isCommand, readEntry } from "../evidence/entry.ts";
 import { messageText } from "../evidence/exchange.ts";
 import { indexOf } from "../evidence/status.ts";
 import { need } from "./check.ts";
+import type { LogMeter } from "./log-length.ts";
+import { findMeter } from "./log-length.ts";
 import type { RequestValues, SampleReply } from "./messages.ts";
-import { entryIn, otherChanges, rawEntries } from "./messages.ts";
+import { entryIn, needKnownFields, otherChanges, rawEntries } from "./messages.ts";
 import type { NodeCall, PlayedPeer } from "./played-peer.ts";
 import { ALL } from "./played-peer.ts";
 import type { SoloNode } from "./solo-node.ts";
@@ -13,6 +15,8 @@ export type WriteKey = "x" | "y";
 
 export const COMMANDS: Record<WriteKey, string> = { x: "SET x=1", y: "SET y=2" };
 
+/** For how many heartbeats the lab waits until a leader shows that it has committed a write. */
+const COMMIT_ROUNDS = 20;
 const STALE_LOG = "the node starts with entries from an earlier run. Start the command with cd {dir}";
 
 /** The position of a write among entries, from 1. 0 if it is absent. */
@@ -29,6 +33,16 @@ export class SoloLog {
   sendsShortCalls = false;
   /** The commitIndex in /status while nothing is committed. null if /status does not count entries. */
   statusBase: number | null = null;
+  /** Whether a heartbeat raises the commitIndex in a follower's /status. */
+  followsCommit = false;
+  /** Whether AppendEntries says where its entries belong. */
+  sendsPosition = false;
+  /** Whether leaderCommit counts the committed entries. */
+  sendsCommit = false;
+  /** Why the lab cannot describe a candidate's log in RequestVote, or null if it can. */
+  voteObstacle: string | null = null;
+  /** Returns the length of the node's log. It may wait for the node's next election after `term`. */
+  length!: LogMeter;
   readonly #sender: CommandSender;
   #sending: Promise<void> | undefined;
   /** A call with entries. A heartbeat may lack the field for them. */
@@ -46,14 +60,8 @@ export class SoloLog {
   async learn(): Promise<void> {
     const { node } = this;
     const { samples } = node;
-    const [vote, append] = [samples.requests.get("vote")!, samples.requests.get("append")!];
-    need(
-      vote.rpc.lastLogIndex !== null && vote.rpc.lastLogTerm !== null,
-      "RequestVote has no lastLogIndex and lastLogTerm",
-    );
-    need(vote.rpc.lastLogTerm <= 0, STALE_LOG);
     // Any entry will do. A program that begins its term with a no-op may send no write before that is confirmed.
-    const first = await node.elect(node.B, node.B.term);
+    const first = await this.#electEmpty(node.B.term);
     const followsNoOp = samples.position(first, "prevLogIndex") > 0;
     if (followsNoOp) {
       await this.#learnGap();
@@ -68,39 +76,89 @@ export class SoloLog {
         )
       : await this.write("x");
     if (hasNoOp) this.#noOp = rawEntries(this.#carrier)[0];
+    // Bare heartbeats, often on a route of their own, do not show how the program writes position 0.
+    const { route, prevLogIndex } = this.#carrier.rpc;
+    if (
+      !followsNoOp &&
+      (route !== first.rpc.route || (prevLogIndex !== null && first.rpc.prevLogIndex === null))
+    )
+      samples.requests.set("append", this.#carrier);
 
+    await this.#learnSuccess(this.#carrier);
+    await this.#learnAsLeader();
+    if (this.sendsPosition && !this.sendsWholeLog && !followsNoOp) await this.#learnGap();
+    await this.#learnAsFollower();
+  }
+
+  /** Lets B elect the node, which must have started with an empty log. Returns its first AppendEntries. */
+  async #electEmpty(term = 0): Promise<NodeCall> {
+    const { node } = this;
+    const first = await node.elect(node.B, term);
+    const logged = (await node.status())?.log?.map((entry) => entry.term) ?? [];
+    const sent = [first.rpc.prevLogTerm, ...first.rpc.entries.map((entry) => entry.term)];
+    const terms = [(await node.callAbove("vote")).rpc.lastLogTerm, ...logged, ...sent];
+    need(!terms.some((one) => one! > 0 && one! < first.rpc.term!), STALE_LOG);
+    return first;
+  }
+
+  /** Learns which fields of a success, such as matchIndex, depend on the log. */
+  async #learnSuccess(carrier: NodeCall): Promise<void> {
+    const { node } = this;
+    const { samples } = node;
     await node.fresh();
-    const term = node.laterTerm(node.B);
-    const empty = await node.append(node.B, term);
-    node.B.log.push(
-      entryIn(term, rawEntries(this.#carrier)[0], -samples.position(this.#carrier, "prevLogIndex")),
-    );
-    const growth = otherChanges(empty.body, (await this.append(node.B, term, 0, 1)).body, true);
+    const { B } = node;
+    const term = node.laterTerm(B);
+    const empty = await node.append(B, term);
+    B.log.push(entryIn(term, rawEntries(carrier)[0], -samples.position(carrier, "prevLogIndex")));
+    const changes = ({ body }: SampleReply): Map<string, number> => otherChanges(empty.body, body, true);
+    const growth = changes(await this.append(B, term, 0, 1));
     need(
       [...growth.values()].every((by) => by === 1),
       "the lab does not understand a field of the reply to AppendEntries",
     );
     samples.add("yes", empty);
     samples.growing = [...growth.keys()];
-    const candidacy = await node.callAbove("vote", term);
-    const isCounted = samples.position(candidacy, "lastLogIndex") === 1 && candidacy.rpc.lastLogTerm === term;
-    need(
-      isCounted && otherChanges(vote.body, candidacy.body).size === 0,
-      "the lab does not understand the fields of RequestVote",
-    );
-    if (growth.size > 0) {
-      const heartbeat = await this.append(node.B, node.laterTerm(node.B), 1, 1);
-      const kept = otherChanges(empty.body, heartbeat.body, true);
-      samples.counting = samples.growing.filter((name) => !kept.has(name));
-    }
+    if (growth.size === 0) return;
+    const kept = changes(await this.append(B, term, 1, 1));
+    samples.counting = samples.growing.filter((name) => !kept.has(name));
+    samples.measuring = [...changes(await this.append(B, term, 0, 0)).keys()];
+  }
 
+  /** B replicates two writes to the node. Learns how to see them in its log, and whether a heartbeat commits them. */
+  async #learnAsFollower(): Promise<void> {
+    const { node } = this;
     await node.fresh();
-    const last = await this.#learnAsLeader();
-    need(
-      otherChanges(append.body, last.body).size === 0,
-      "the lab does not understand a field of AppendEntries",
-    );
-    if (!this.sendsWholeLog && !followsNoOp) await this.#learnGap();
+    const { B, samples } = node;
+    const term = await this.lead(B);
+    const before = await node.status();
+    await this.send(B, term, "x");
+    await this.send(B, term, "y");
+    const { length } = B.log;
+    await this.append(B, term, length, length, length);
+    this.followsCommit = this.statusBase !== null && (await this.committed()).count === length;
+    const after = await node.status();
+    const vote = samples.requests.get("vote")!;
+    const missing = (["lastLogIndex", "lastLogTerm"] as const).filter((name) => vote.rpc[name] === null);
+    if (missing.length > 0) this.voteObstacle = `RequestVote has no ${missing.join(" and ")}`;
+    else {
+      const candidacy = await node.callAbove("vote", term);
+      const isCounted =
+        samples.position(candidacy, "lastLogIndex") === length && candidacy.rpc.lastLogTerm === term;
+      if (!isCounted || otherChanges(vote.body, candidacy.body).size > 0)
+        this.voteObstacle =
+          "lastLogIndex and lastLogTerm in RequestVote do not match A's log, or are not all that describes it";
+    }
+    const { sendsWholeLog, voteObstacle } = this;
+    const hasNoOp = this.#noOp !== undefined;
+    this.length = await findMeter(node, {
+      term,
+      length,
+      before,
+      after,
+      sendsWholeLog,
+      hasNoOp,
+      votesShowLog: voteObstacle === null,
+    });
   }
 
   /** Learns how a node refuses a call that begins beyond its log. */
@@ -121,41 +179,44 @@ export class SoloLog {
     return term;
   }
 
-  #learnEntry(key: WriteKey, call: NodeCall): void {
-    const at = positionOf(key, rawEntries(call));
-    const position = this.node.samples.position(call, "prevLogIndex") + at;
-    this.#entries.set(key, { entry: rawEntries(call)[at - 1], position });
-  }
-
-  /** The node commits two writes with B, while C lags. Returns its last call to B. */
-  async #learnAsLeader(): Promise<NodeCall> {
+  /** The node commits two writes with B, while C lags. */
+  async #learnAsLeader(): Promise<void> {
     const { node } = this;
+    await node.fresh();
     const { B, C, samples } = node;
     const before = (await node.status())?.commitIndex ?? null;
-    await node.elect(B);
-    need((await node.callAbove("vote")).rpc.lastLogTerm! <= 0, STALE_LOG);
-    await this.replicate("x", B);
-    const y = await this.replicate("y", B);
-    for (const key of ["x", "y"] as const) this.#learnEntry(key, await this.carrying(key));
-    const last = await node.until("leaderCommit does not match the number of committed entries", () =>
-      node.calls.find((call) => call.to === B && samples.position(call, "leaderCommit") === y),
-    );
-    await node.moreCalls(B, 2);
-    const newest = node.calls.findLast(({ to }) => to === B)!;
+    await this.#electEmpty();
+    for (const key of ["x", "y"] as const) {
+      const position = await this.replicate(key, B);
+      this.#entries.set(key, { entry: B.log[position - 1], position });
+      await node.moreCalls(B, 2);
+    }
+    needKnownFields(await this.carrying("x"), await this.carrying("y"));
+    const y = B.log.length;
+    const isInStatus = async (): Promise<boolean> =>
+      before !== null && (await node.status())?.commitIndex === before + y;
+    const isInCall = (): boolean => node.calls.some((call) => samples.position(call, "leaderCommit") === y);
+    for (let round = 0; round < COMMIT_ROUNDS && !isInCall(); round++) await node.moreCalls(B, 1);
+    this.sendsCommit = isInCall();
+    if (await isInStatus()) this.statusBase = before;
+    const sample = samples.requests.get("append")!;
+    const newest = node.calls.findLast(
+      ({ to, rpc }) => to === B && (rpc.prevLogIndex !== null || rpc.entries.length > 0),
+    )!;
+    needKnownFields(newest.rpc.entries.length > 0 ? this.#carrier! : sample, newest);
     this.sendsWholeLog = positionOf("x", rawEntries(newest)) > 0;
+    this.sendsPosition = newest.rpc.prevLogIndex !== null;
     need(
-      this.sendsWholeLog || samples.position(newest, "prevLogIndex") === y,
+      this.sendsWholeLog || B.before(newest) + newest.rpc.entries.length === y,
       "prevLogIndex does not match the number of entries",
     );
-    if (before !== null && (await node.status())?.commitIndex === before + y) this.statusBase = before;
     if (node.calls.findLast(({ to }) => to === C)?.rpc.type === "append") await node.moreCalls(C, 1);
     this.sendsShortCalls = node.calls.some(
       (call) =>
-        call.rpc.type === "append" &&
+        call.rpc.prevLogIndex !== null &&
         samples.position(call, "leaderCommit") >
           samples.position(call, "prevLogIndex") + call.rpc.entries.length,
     );
-    return last;
   }
 
   /** Returns the program's entry for a write, in another term and position. */
@@ -184,6 +245,14 @@ export class SoloLog {
     );
   }
 
+  /** The leader appends a write, and sends it. Returns the number of entries before it. */
+  async send(leader: PlayedPeer, term: number, key: WriteKey): Promise<number> {
+    const at = leader.log.length;
+    leader.log.push(this.entry(key, term, at + 1));
+    await this.append(leader, term, at, at + 1);
+    return at;
+  }
+
   /** Sends a RequestVote for the candidate's own log. */
   ask(candidate: PlayedPeer, term: number): Promise<SampleReply> {
     const { length } = candidate.log;
@@ -207,7 +276,11 @@ export class SoloLog {
   carrying(key: WriteKey): Promise<NodeCall> {
     return this.node.until(`A did not send an AppendEntries with ${COMMANDS[key]}`, () => {
       need(this.#sender.obstacle === null, "the lab found no way to send a command");
-      return this.node.calls.find((call) => positionOf(key, rawEntries(call)) > 0);
+      const call = this.node.calls.find(({ rpc }) =>
+        rpc.entries.some((entry) => isCommand(entry, COMMANDS[key])),
+      );
+      need(call === undefined || rawEntries(call).length > 0, "AppendEntries has no list named entries");
+      return call;
     });
   }
 
@@ -241,7 +314,12 @@ export class SoloLog {
     const { node, statusBase } = this;
     const status = statusBase === null ? null : await node.status();
     if (status?.commitIndex != null) return { count: status.commitIndex - statusBase!, proof: status };
-    const proof = node.calls.findLast(({ rpc }) => rpc.type === "append")!;
+    need(
+      this.sendsCommit,
+      "neither leaderCommit in AppendEntries nor commitIndex in /status counts the committed entries",
+    );
+    const appends = node.calls.filter(({ rpc }) => rpc.type === "append");
+    const proof = appends.findLast(({ rpc }) => rpc.leaderCommit !== null) ?? appends.at(-1)!;
     return { count: node.samples.position(proof, "leaderCommit"), proof };
   }
 }

@@ -10,8 +10,10 @@ import { parseJson } from "../../../shared/util/json.ts";
 import type { JsonReply } from "../../support/cluster/http-json.ts";
 import { NOT_LISTENING, replyOrReason } from "../../support/cluster/http-json.ts";
 import type { SoloPlace } from "../cluster/clusters.ts";
+import { errorsIn, lastError } from "../cluster/printed-errors.ts";
 import type { Exchange } from "../evidence/exchange.ts";
 import { messageText } from "../evidence/exchange.ts";
+import type { Line } from "../evidence/journal.ts";
 import type { RpcRequest } from "../evidence/rpcs/rpc.ts";
 import { readReply, readRpc } from "../evidence/rpcs/rpc.ts";
 import type { Status } from "../evidence/status.ts";
@@ -25,9 +27,15 @@ import { rawEntries, requestFrom } from "./messages.ts";
 import type { NodeCall } from "./played-peer.ts";
 import { PlayedPeer, Samples, VOTES } from "./played-peer.ts";
 
+/** How long the node gets to handle a reply before the lab looks at the result. No failure depends on it. */
+export const HANDLING_MS = 30;
 const POLL_MS = 5;
 /** A dropped call fails after this time, so that a node that retries at once causes no tight loop. */
 const DROP_MS = 20;
+/** A node that exits closes its connections before the lab learns of the exit. */
+const EXIT_MS = 500;
+const DEADLOCK_HINT = "It may be deadlocked: never hold a lock while you wait for a peer, or take it twice";
+const TIMER_HINT = "Check that its election timer runs again whenever it becomes a follower";
 /** The gap between the terms that the peers use. The node does not get that far by its own timeouts. */
 const TERM_STEP = 10;
 
@@ -42,6 +50,10 @@ export class SoloNode {
   /** The exchanges with the current node that a failure shows. */
   shown: Pick<NodeCall, "exchange">[] = [];
   startLine = "";
+  /** When the current node was first started. */
+  freshMs = 0;
+  /** A sentence for each way in which a node has exited by itself. */
+  readonly exits = new Set<string>();
   readonly place: SoloPlace;
   readonly #ids: readonly [Identity, Identity, Identity];
   readonly #servers = [0, 1].map((at) =>
@@ -51,7 +63,7 @@ export class SoloNode {
   );
   #directory = "";
   #run: ShellRun | null = null;
-  #exit: string | null = null;
+  #exit: Promise<string> | null = null;
   /** It is kept for the next node, because a program that ignores `{dir}` resumes its term. */
   #highestTerm = 0;
 
@@ -70,24 +82,54 @@ export class SoloNode {
     this.#directory = mkdtempSync(join(this.place.scratch, "solo-"));
     for (const [at, server] of this.#servers.entries())
       if (!server.listening) await once(server.listen(this.#ids[at + 1]!.port, LOCAL_HOST), "listening");
-    await this.restart();
+    this.freshMs = this.place.journal.now;
+    await this.#start("starts a fresh A");
   }
 
   /** Kills the node, and starts it on the same directory. */
   async restart(): Promise<void> {
     await this.#kill();
+    this.shown.push({ exchange: this.#exchange("lab", "A", "kill -9, and restart", "(restarted)") });
+    await this.#start("restarts A");
+  }
+
+  /** The exchanges that a failure shows, from the start of the current node. */
+  get evidence(): Exchange[] {
+    const start = { ...this.#exchange("lab", "A", "start a fresh node", "(started)"), atMs: this.freshMs };
+    return [start, ...this.shown.map(({ exchange }) => exchange)].sort((a, b) => a.atMs - b.atMs);
+  }
+
+  /** The lab's actions and the current node's output. */
+  get lines(): Line[] {
+    return this.place.journal.lines.filter(({ atMs }) => atMs >= this.freshMs);
+  }
+
+  get #output(): Line[] {
+    return this.lines.filter(({ id }) => id === "A");
+  }
+
+  async #start(action: string): Promise<void> {
     // The shell may end before the node's own process has closed its port.
     await this.until("A did not release its port", async () => !(await this.#isListening()));
     const { commandOf, journal } = this.place;
     const peers = [this.B, this.C].map(({ id, port }) => ({ id, address: `${LOCAL_HOST}:${port}` }));
     this.startLine = commandOf({ ...this.#ids[0], directory: this.#directory, peers });
-    journal.write(null, "starts A");
+    journal.write(null, action);
     const run = runNode(this.startLine, (line) => journal.write("A", line));
     this.#run = run;
     void run.ended.then((how) => {
-      if (this.#run === run) this.#exit = how;
+      if (this.#run === run) this.#exit = this.#recordExit(how);
     });
     await this.until("A did not start listening", () => this.#isListening());
+  }
+
+  async #recordExit(how: string): Promise<string> {
+    // The last output may still be in the pipe.
+    await sleep(HANDLING_MS);
+    const error = lastError(this.#output);
+    const exit = `A exited (${how})${error === undefined ? "" : ` after printing: ${error}`}`;
+    this.exits.add(exit);
+    return exit;
   }
 
   async #isListening(): Promise<boolean> {
@@ -102,6 +144,7 @@ export class SoloNode {
   async #kill(): Promise<void> {
     const run = this.#run;
     this.#run = null;
+    await this.#exit;
     this.#exit = null;
     run?.signal("SIGKILL");
     await run?.ended;
@@ -144,14 +187,46 @@ export class SoloNode {
 
   /** Waits for a result. A time limit never fails a program: it skips the check, for the reason `why`. */
   async until<Result>(why: string, read: () => Result | Promise<Result>): Promise<NonNullable<Result>> {
-    const endMs = performance.now() + 2 * this.place.waitTimeoutMs;
+    const { journal, waitTimeoutMs } = this.place;
+    const endMs = performance.now() + 2 * waitTimeoutMs;
     for (; performance.now() < endMs; await sleep(POLL_MS)) {
       this.place.signal.throwIfAborted();
-      need(this.#exit === null, `A exited (${this.#exit})`);
+      if (this.#exit !== null) throw new Skip(await this.#exit);
       const result = await read();
       if (result) return result;
     }
-    throw new Skip(why);
+    const silentMs = journal.now - (this.calls.at(-1)?.exchange.atMs ?? Number.POSITIVE_INFINITY);
+    throw await this.#skip(
+      why,
+      silentMs > waitTimeoutMs ? `It has stopped sending RPCs. ${TIMER_HINT}` : undefined,
+    );
+  }
+
+  /** Adds the likely cause to the reason for a skip: an exit, a printed error, a deadlock, or else `guess`. */
+  async #skip(why: string, guess?: string): Promise<Skip> {
+    const status = await this.#request("/status");
+    if (typeof status === "string") await Promise.race([this.#run?.ended, sleep(EXIT_MS)]);
+    if (this.#exit !== null) return new Skip(await this.#exit);
+    const error = errorsIn(this.#output).at(-1);
+    const hangs = typeof status === "string" && status.startsWith("no response");
+    const cause = error ? `It printed: ${error.text}` : hangs ? DEADLOCK_HINT : guess;
+    return new Skip(cause === undefined ? why : `${why}. ${cause}`);
+  }
+
+  /** The highest term in which the current node has sent a request, apart from pre-votes. */
+  get highestOwnTerm(): number {
+    return this.calls.reduce(
+      (highest, { rpc }) => Math.max(highest, rpc.type === "pre-vote" ? 0 : (rpc.term ?? 0)),
+      0,
+    );
+  }
+
+  /** Skips a check that rests on a granted vote, unless the lab can tell that from a refusal. */
+  needRefusals(): void {
+    need(
+      this.samples.refusesSecondVote,
+      "A seems to vote for two candidates in one term (see scenario 8), or the lab misreads its messages",
+    );
   }
 
   /** Waits for the first call of this type in a term above `term`. */
@@ -190,11 +265,16 @@ export class SoloNode {
     const exchange = this.#exchange(from.id, "A", messageText(rpc.route, json), "");
     const reply = await this.#request(path, body);
     this.place.signal.throwIfAborted();
-    if (typeof reply === "string") throw new Skip(`A did not respond to ${rpc.route}: ${reply}`);
+    if (typeof reply === "string") {
+      const guess = reply.startsWith("no response") ? DEADLOCK_HINT : undefined;
+      throw await this.#skip(`${rpc.route} failed: ${reply}`, guess);
+    }
+    if (reply.status >= 500) throw await this.#skip(`${rpc.route} failed with HTTP ${reply.status}`);
     const [line, raw] = [`HTTP ${reply.status}`, reply.text ?? ""];
     this.shown.push({ exchange: { ...exchange, reply: messageText(line, raw) } });
     const read = readReply({ line, body: raw });
-    need(read.isYes !== null && reply.status < 500, `the lab did not understand the reply to ${rpc.route}`);
+    const flag = rpc.type === "append" ? "success" : "voteGranted";
+    need(read.isYes !== null, `the lab cannot tell which field of the reply to ${rpc.route} means ${flag}`);
     const request = { path, body, rpc: readRpc({ line: rpc.route, body: json }), from, to: this.#ids[0] };
     return { ...read, request, status: reply.status, body: reply.body };
   }
@@ -231,6 +311,11 @@ export class SoloNode {
     // A node may read its term for the reply before it adopts the leader's.
     retryUnless(reply.isYes && (reply.term ?? term) <= term, "A did not accept an AppendEntries");
     return reply;
+  }
+
+  /** Returns the node's term after `reply`, or null if neither /status nor the reply shows it. */
+  async termAfter(reply: SampleReply): Promise<number | null> {
+    return (await this.status())?.term ?? reply.term;
   }
 
   async status(): Promise<(Status & Pick<NodeCall, "exchange">) | null> {

@@ -1,7 +1,6 @@
 import type { Clusters } from "../cluster/clusters.ts";
 import type { LabFindings, LogRule, VoteRule } from "../cluster/findings.ts";
-import type { Failure, ScenarioResult } from "../cluster/result.ts";
-import type { Exchange } from "../evidence/exchange.ts";
+import type { BrokenRule, Failure, ScenarioResult } from "../cluster/result.ts";
 import type { Line } from "../evidence/journal.ts";
 import { RULES } from "../evidence/rules.ts";
 import type { ScenarioName, SoloScenarioName } from "../evidence/scenario-list.ts";
@@ -12,10 +11,11 @@ import type { Program } from "../scenarios/scenario.ts";
 import { unplayed } from "../scenarios/scenario-result.ts";
 import type { Check } from "./check.ts";
 import { need, Retry, Skip } from "./check.ts";
+import { learnReplies } from "./learn-replies.ts";
 import { LOG_CHECKS } from "./log-checks.ts";
 import { SoloLog } from "./solo-log.ts";
 import { SoloNode } from "./solo-node.ts";
-import { learnReplies, VOTE_CHECKS } from "./vote-checks.ts";
+import { VOTE_CHECKS } from "./vote-checks.ts";
 
 const QUESTIONS: Record<SoloScenarioName, string> = {
   "vote-rules": "Does a node follow the voting rules when messages are delayed or duplicated?",
@@ -26,17 +26,12 @@ const SHOWN_LINES = 15;
 
 type RuleKey = VoteRule | LogRule;
 
-interface BrokenRule extends Pick<Check<unknown>, "expected" | "cost"> {
-  readonly key: RuleKey;
-  readonly finding: string;
-  readonly exchanges: readonly Exchange[];
-  readonly lines: readonly Line[];
-}
-
 interface CheckResults {
   readonly held: RuleKey[];
   readonly broken: BrokenRule[];
   readonly skipped: [key: RuleKey, why: string][];
+  /** The output of the nodes that broke a rule. */
+  readonly lines: Line[];
 }
 
 export function notRun(clusters: Clusters, name: SoloScenarioName): ScenarioResult {
@@ -77,14 +72,23 @@ export async function runSoloScenario(
         : await runChecks(node, LOG_CHECKS, await learnLog(node, findings), excused);
     for (const key of results.held) findings.evidence.add(key);
     need(results.held.length + results.broken.length > 0, results.skipped[0]?.[1] ?? "");
-    return { ...start, ...described(results), toMs: cluster.now, startLines: [node.startLine] };
+    return withExits(node, { ...start, ...described(results), toMs: cluster.now });
   } catch (error) {
     if (!(error instanceof Skip)) throw error;
-    return leftOut({ ...start, toMs: cluster.now }, error.message);
+    return withExits(
+      node,
+      leftOut({ ...start, toMs: cluster.now, lines: node.lines.slice(-SHOWN_LINES) }, error.message),
+    );
   } finally {
     await node.close();
     release();
   }
+}
+
+/** Adds the node's start command, and each exit that no sentence mentions yet. */
+function withExits({ exits, startLine }: SoloNode, result: ScenarioResult): ScenarioResult {
+  const unsaid = [...exits].filter((exit) => !result.sentences.some((sentence) => sentence.includes(exit)));
+  return { ...result, sentences: [...result.sentences, ...unsaid], startLines: [startLine] };
 }
 
 /** Runs `play` on a fresh node, and again if a timeout of the node overtook it. */
@@ -118,18 +122,27 @@ async function runChecks<Subject>(
   subject: Subject,
   excused: ReadonlyMap<RuleKey, string>,
 ): Promise<CheckResults> {
-  const results: CheckResults = { held: [], broken: [], skipped: [] };
+  const results: CheckResults = { held: [], broken: [], skipped: [], lines: [] };
   const { journal } = node.place;
   for (const [key, check] of Object.entries(checks) as [RuleKey, Check<Subject>][]) {
     try {
       need(!excused.has(key), excused.get(key)!);
-      const fromMs = journal.now;
       journal.write(null, `checks ${key}`);
-      const finding = await onFreshNode(node, () => check.run(subject));
-      const exchanges = node.shown.map(({ exchange }) => exchange).sort((a, b) => a.atMs - b.atMs);
-      const lines = journal.lines.filter(({ atMs }) => atMs >= fromMs).slice(0, SHOWN_LINES);
-      if (finding === null) results.held.push(key);
-      else results.broken.push({ ...check, key, finding, exchanges, lines });
+      const evidence = await onFreshNode(node, () => check.run(subject));
+      if (evidence === null) {
+        results.held.push(key);
+        continue;
+      }
+      const cause = `Impact on a real cluster: ${check.cost}`;
+      results.broken.push({
+        key,
+        evidence,
+        cause,
+        exchanges: node.evidence,
+        rule: FIGURE_2[key].text,
+        hint: check.expected,
+      });
+      results.lines.push(...node.lines.slice(0, SHOWN_LINES));
     } catch (error) {
       if (!(error instanceof Skip)) throw error;
       results.skipped.push([key, error.message]);
@@ -142,6 +155,7 @@ function described({
   held,
   broken,
   skipped,
+  lines,
 }: CheckResults): Pick<ScenarioResult, "result" | "sentences" | "failure" | "lines"> {
   const sentences = [
     "The lab ran node A alone and simulated B and C.",
@@ -154,12 +168,13 @@ function described({
   const failure: Failure = {
     code: "breaks-rule",
     rules: broken.map(({ key }) => key),
-    evidence: broken.map(({ key, finding }) => `${key}: ${finding}`).join(". "),
-    cause: `Impact on a real cluster: ${each(({ cost }) => cost)}`,
+    broken,
+    evidence: broken.map(({ key, evidence }) => `${key}: ${evidence}`).join(". "),
+    cause: each(({ cause }) => cause!),
     exchanges: broken.flatMap(({ exchanges }) => exchanges),
-    rule: each(({ key }) => FIGURE_2[key].text),
+    rule: each(({ rule }) => rule),
     section: RULES["breaks-rule"].section,
-    hint: each(({ expected }) => expected),
+    hint: each(({ hint }) => hint),
   };
-  return { result: "failed", sentences, failure, lines: broken.flatMap(({ lines }) => lines) };
+  return { result: "failed", sentences, failure, lines };
 }

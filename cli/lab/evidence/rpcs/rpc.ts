@@ -24,7 +24,7 @@ export interface RpcRequest {
 
 export interface RpcReply {
   readonly term: number | null;
-  /** `voteGranted` or `success`. */
+  /** `voteGranted` or `success`. null if the lab cannot tell which field is the answer. */
   readonly isYes: boolean | null;
 }
 
@@ -40,7 +40,9 @@ export const FIELD_NAMES = {
 };
 
 const ENVELOPES = ["data", "args", "params", "payload", "result"];
-const YES_FIELDS = ["votegranted", "granted", "grant", "vote", "success", "accepted", "ack", "ok"];
+const VOTE_FIELDS = ["votegranted", "granted", "grant", "vote"];
+const SUCCESS_FIELDS = ["success", "accepted", "ack", "ok"];
+const DENIAL = /^(false|no)$|deny|denied|reject|refus|declin|not.?grant/i;
 
 /** Parses an RPC, accepting the various names that students use for routes and fields. */
 export function readRpc({ line, body }: HttpMessage): RpcRequest {
@@ -65,15 +67,30 @@ export function readRpc({ line, body }: HttpMessage): RpcRequest {
 
 export function readReply({ line, body }: HttpMessage): RpcReply {
   const json = parseJson(body);
-  const all = flattened(json);
-  const field = fieldReader(all);
-  const isFlag = (value: unknown) => typeof value === "boolean";
-  const flags = [json, ...Object.values(all)].filter(isFlag);
-  const flag = YES_FIELDS.map(field).find(isFlag) ?? (flags.length === 1 ? flags[0] : null);
+  const field = fieldReader(flattened(json));
   return {
     term: whole(field("term") ?? field("currentterm")),
-    isYes: /^\S+ 2/.test(line) ? (flag ?? null) : false,
+    isYes: /^\S+ 2/.test(line) ? answerIn(json) : false,
   };
+}
+
+function answerIn(json: unknown): boolean | null {
+  const all = flattened(json);
+  const field = fieldReader(all);
+  const isFlag = (value: unknown): value is boolean => typeof value === "boolean";
+  const vote = VOTE_FIELDS.map(field).find(isFlag);
+  if (vote !== undefined) return vote;
+  const name = SUCCESS_FIELDS.find((one) => isFlag(field(one)));
+  const flags = [json, ...Object.values(all)].filter(isFlag);
+  if (name === undefined) return flags.length === 1 ? flags[0]! : null;
+  if (field(name) === false || field("voted") === false) return false;
+  // `"ok":true` may only mean that the request was handled, while another field has the answer.
+  const isInDoubt = Object.entries(all).some(
+    ([key, value]) =>
+      !/pre_?vote/i.test(key) &&
+      (DENIAL.test(String(value)) || (name === "ok" && value !== true && /vot(?!er)|grant/i.test(key))),
+  );
+  return isInDoubt ? null : true;
 }
 
 function flattened(json: unknown): Record<string, unknown> {

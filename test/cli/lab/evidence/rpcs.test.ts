@@ -58,6 +58,12 @@ test.each([
   [{ voteGranted: true }, 200, true],
   [{ ok: true, vote_granted: false }, 200, false],
   [{ term: 1, yes: true }, 200, true],
+  [{ ok: true, voted: false }, 200, false],
+  [{ ok: true, voted: true }, 200, true],
+  [{ ok: true, yes: false }, 200, null],
+  [{ ok: true, voted_for: "B" }, 200, null],
+  [{ success: true, result: "denied" }, 200, null],
+  [{ ok: true, voter: "B", preVote: false }, 200, true],
   [{ term: 1 }, 200, null],
   [{ success: true }, 500, false],
 ])("the RPC reply %j with status %i is interpreted as %s", (body, status, isYes) => {

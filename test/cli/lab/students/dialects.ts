@@ -9,6 +9,8 @@ export interface Dialect {
   readonly status?: Student["status"];
   /** The rules that do not apply to the program, or that it gives the lab no way to see. */
   readonly skipped?: readonly string[];
+  /** Default: 9-12. */
+  readonly scenarios?: string;
 }
 
 const START = "in_thread(node.run_timer)";
@@ -85,6 +87,82 @@ const CONFLICT_HINT: readonly Edit[] = [
   ["next_index = max(0, next_index - 1)", 'next_index = reply.get("conflict_index", next_index)'],
 ];
 
+export const NO_LOG_IN_VOTES: readonly Edit[] = [
+  ["request.update(last_log_index=last, last_log_term=self.term_at(last))", "pass"],
+  ['(request["last_log_term"], request["last_log_index"]) >= own', "True"],
+];
+
+export const NO_TERM_IN_REPLIES: Edit = [
+  START,
+  `ROUTES = {
+    route: lambda request, handler=handler: (lambda code, reply: (code, {key: reply[key] for key in reply if key != "term"}))(*handler(request))
+    for route, handler in ROUTES.items()
+}
+call = lambda peer, path, body, send=call: (lambda reply: reply and {"term": 0, **reply})(send(peer, path, body))
+${START}`,
+];
+
+/** A success has the follower's own log length, which the leader ignores. */
+export const OWN_LENGTH: Edit = [
+  '{"term": self.term, "success": True}',
+  '{"term": self.term, "success": True, "match_index": len(self.log) - 1}',
+];
+
+/** A candidate asks its peers one after the other, and becomes leader after the last reply. */
+export const COUNTS_AFTER_LOOP: readonly Edit[] = [
+  [
+    "for peer in PEERS:\n                    in_thread(self.ask_for_vote, peer, request)",
+    "in_thread(self.ask_all, request)",
+  ],
+  [
+    "    def ask_for_vote",
+    `    def ask_all(self, request):
+        votes, is_current = 0, lambda: self.state == "Candidate" and self.term == request["term"]
+        for peer in PEERS:
+            reply = call(peer, "/request_vote", request)
+            with lock:
+                self.see_term(reply["term"] if reply else -1)
+                votes += bool(reply and reply["vote_granted"] and is_current())
+        with lock:
+            if votes > 0 and is_current():
+                self.state = "Leader"
+                self.match_index.clear()
+                for follower in PEERS:
+                    in_thread(self.replicate, follower, self.term, len(self.log))
+
+    def ask_for_vote`,
+  ],
+];
+
+/** The reply to RequestVote is `fields`, from which `reads` gets the vote. */
+const voteAs = (fields: string, reads: string): Edit[] => [
+  ['"vote_granted": granted}', `${fields}}`],
+  ['reply["vote_granted"]', reads],
+];
+
+/** A node calls itself by the Python expression `name`, and adds its address. */
+const ownName = (name: string): Edit[] => [
+  ['"candidate_id": args.id}', `"node_id": ${name}, "address": f"127.0.0.1:{args.port}"}`],
+  ['args.id, "Candidate"', `${name}, "Candidate"`],
+  ['(None, request["candidate_id"])', '(None, request["node_id"])'],
+  ['= request["candidate_id"]', '= request["node_id"]'],
+];
+
+const ALL_SOLO_RULES = [
+  "saves-vote",
+  "keeps-matching",
+  "appends-once",
+  "limits-commit",
+  "refuses-old-candidate",
+  "compares-last-terms",
+  "term-from-vote",
+  "term-from-reply",
+  "votes-for-itself",
+  "ignores-late-votes",
+  "counts-sent",
+  "commits-own-term",
+];
+
 export const DIALECTS: Record<string, Dialect> = {
   "indexes from 1": { edits: [FROM_ONE] },
   "names in camel case": { edits: [CAMEL_CASE] },
@@ -152,11 +230,38 @@ ${START}`,
       ['args.id, "Candidate"', 'ord(args.id) - 65, "Candidate"'],
     ],
   },
-  "a vote called grant, beside an ok": {
-    edits: [
-      ['"vote_granted": granted}', '"ok": True, "grant": granted}'],
-      ['reply["vote_granted"]', 'reply["grant"]'],
-    ],
+  "a vote called grant, beside an ok": { edits: voteAs('"ok": True, "grant": granted', 'reply["grant"]') },
+  "a vote called voted, beside an ok": {
+    edits: voteAs('"ok": True, "voted": granted', 'reply["voted"]'),
+    scenarios: "8-12",
+  },
+  "a vote in words, beside an ok": {
+    edits: voteAs('"ok": True, "answer": "yes" if granted else "no"', 'reply["answer"] == "yes"'),
+    scenarios: "8-12",
+    skipped: ALL_SOLO_RULES,
+  },
+  "names such as node1, and an address beside the name": { edits: ownName('f"node{ord(args.id) - 64}"') },
+  "names of its own, and an address beside the name": {
+    edits: ownName('args.id.lower() + "-team"'),
+    skipped: ["saves-vote", "refuses-old-candidate", "compares-last-terms", "votes-for-itself"],
+  },
+  "votes that are counted after the last reply": { edits: COUNTS_AFTER_LOOP },
+  "the follower's own log length in each success": { edits: [OWN_LENGTH] },
+  "no term in its replies": {
+    edits: [NO_TERM_IN_REPLIES],
+    scenarios: "10-12",
+    skipped: ["compares-last-terms", "term-from-reply"],
+  },
+  "no log fields in RequestVote": {
+    edits: NO_LOG_IN_VOTES,
+    scenarios: "10-12",
+    skipped: ["compares-last-terms"],
+  },
+  "no log fields in RequestVote, and no /status": {
+    edits: NO_LOG_IN_VOTES,
+    status: "none",
+    scenarios: "10-12",
+    skipped: ["limits-commit", "compares-last-terms"],
   },
   "one entry per call": { edits: ONE_ENTRY_PER_CALL },
   "the whole log in each call": {
@@ -191,3 +296,42 @@ def serve_forever(server, serve=ThreadingHTTPServer.serve_forever):
 
 ThreadingHTTPServer.serve_forever = serve_forever`,
 ];
+
+/** AppendEntries as a course's programs write it. None of them has log fields in RequestVote. */
+export const COURSE_APPENDS = {
+  "only new entries, without a position": [
+    ["request.update(prev_log_index=next_index - 1, prev_log_term=self.term_at(next_index - 1))", "pass"],
+    ['prev, entries = request["prev_log_index"]', "prev, entries = len(self.log) - 1"],
+    [' or self.term_at(prev) != request["prev_log_term"]', ""],
+  ],
+  "the whole log, without a position": [
+    ["request.update(prev_log_index=next_index - 1, prev_log_term=self.term_at(next_index - 1))", "pass"],
+    ["entries=self.log[next_index:]", "entries=self.log[:]"],
+    ['prev, entries = request["prev_log_index"]', "self.log, prev, entries = [], -1"],
+    [' or self.term_at(prev) != request["prev_log_term"]', ""],
+  ],
+  "a startIndex": [
+    ["prev_log_index=next_index - 1, prev_log_term=self.term_at(next_index - 1)", "startIndex=next_index"],
+    ['request["prev_log_index"]', 'request["startIndex"] - 1'],
+    [' or self.term_at(prev) != request["prev_log_term"]', ""],
+  ],
+  "no prevLogTerm": [
+    [", prev_log_term=self.term_at(next_index - 1)", ""],
+    [' or self.term_at(prev) != request["prev_log_term"]', ""],
+  ],
+  "bare heartbeats on a route of their own": [
+    [
+      'reply = call(peer, "/append_entries", request)',
+      'reply = call(peer, "/append_entries", request) if request["entries"] else call(peer, "/heartbeat", {"term": term, "leader_id": args.id})',
+    ],
+    [
+      'if reply and reply["success"] and self.term == term:',
+      'if reply and reply["success"] and self.term == term and request["entries"]:',
+    ],
+    ["elif reply:", 'elif reply and request["entries"]:'],
+    [
+      "ROUTES = {",
+      'ROUTES = {\n    "/heartbeat": lambda request: node.append_entries({**request, "prev_log_index": -1, "prev_log_term": 0, "entries": [], "leader_commit": -1}),',
+    ],
+  ],
+} satisfies Record<string, readonly Edit[]>;
