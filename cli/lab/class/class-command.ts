@@ -7,6 +7,7 @@ import { print } from "../../support/terminal/output.ts";
 import { readScenarioList } from "../evidence/scenario-list.ts";
 import type { LabOptions } from "../run-lab.ts";
 import { CSV_FILE, OVERVIEW_FILE } from "./class-files.ts";
+import { namedFaults } from "./class-result.ts";
 import { runClass } from "./run-class.ts";
 import { classTemplate } from "./submission-template.ts";
 
@@ -42,7 +43,9 @@ export async function judgeClass({ each, jobs, json }: ClassFlags, lab: LabOptio
     signal: interruption.signal,
     onProgress: (line) => print([line], json ? process.stderr : process.stdout),
   });
-  const faults = result.faults.map(([code, count]) => `${code} (${count})`).join(", ");
+  const faults = namedFaults(result)
+    .map(([code, count]) => `${code} (${count})`)
+    .join(", ");
   const lines = [
     "",
     result.summary,

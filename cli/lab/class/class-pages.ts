@@ -1,8 +1,11 @@
+import type { RuleName } from "../evidence/rules.ts";
 import { RULES } from "../evidence/rules.ts";
 import { escapeHtml, htmlPage } from "../evidence/words.ts";
+import { FIGURE_2 } from "../report/figure-2.ts";
 import { BASE_STYLE } from "../report/style.ts";
 import { excelCsv } from "./class-csv.ts";
 import type { ClassResult, ClassRow } from "./class-result.ts";
+import { namedFaults } from "./class-result.ts";
 
 const MARKS: Record<ClassRow["verdict"], string> = { passed: "✓", failed: "✗", "not judged": "?" };
 
@@ -26,9 +29,9 @@ td code, .verdict, .count { white-space: nowrap; }
 export function overviewHtml(result: ClassResult): string {
   const { summary, date, program, flags, notes, faults, submissions } = result;
   const excel = `data:text/csv;base64,${excelCsv(submissions).toString("base64")}`;
-  const faultRows = faults.map(([code, count]) => {
+  const faultRows = namedFaults(result).map(([code, count]) => {
     const bar = `<td class="bar"><div style="width: ${((100 * count) / submissions.length).toFixed(1)}%"></div></td>`;
-    const rule = escapeHtml(`${RULES[code].rule} ${RULES[code].section}`);
+    const rule = escapeHtml(ruleText(code));
     return `<tr><td><code>${code}</code></td><td class="count">${count} of ${submissions.length}</td>${bar}<td>${rule}</td></tr>`;
   });
   return page("Raft lab: class results", [
@@ -40,10 +43,15 @@ export function overviewHtml(result: ClassResult): string {
     "<h2>Most frequent faults</h2>",
     faults.length === 0
       ? "<p>The lab found no faults.</p>"
-      : table(["Code", "Submissions", "", "Rule and section of the Raft paper"], faultRows),
+      : table(["Fault", "Submissions", "", "Rule and section of the Raft paper"], faultRows),
     "<h2>Submissions</h2>",
     table(["Submission", "Verdict", "Faults", "Codes", "Summary"], submissions.map(submissionRow)),
   ]);
+}
+
+function ruleText(name: string): string {
+  if (Object.hasOwn(RULES, name)) return `${RULES[name as RuleName].rule} ${RULES[name as RuleName].section}`;
+  return `${FIGURE_2[name as keyof typeof FIGURE_2].text} Figure 2, counted as breaks-rule`;
 }
 
 /** Returns a fallback HTML report, for a submission whose lab run wrote no report. */
@@ -51,14 +59,14 @@ export function unjudgedHtml({ submission, summary }: ClassRow): string {
   return page(`Raft lab report: ${submission}`, [`<p><b>Not judged.</b> ${escapeHtml(summary)}</p>`]);
 }
 
-function submissionRow({ submission, verdict, faults, codes, summary, report }: ClassRow): string {
+function submissionRow({ submission, verdict, faults, codes, rules, summary, report }: ClassRow): string {
   const name = `<bdi>${escapeHtml(submission)}</bdi>`;
   const target = report?.toWellFormed().split("/").map(encodeURIComponent).join("/");
   const cells = [
     `<td class="name">${target === undefined ? name : `<a href="${target}">${name}</a>`}</td>`,
     `<td class="verdict">${MARKS[verdict]} ${verdict}</td>`,
     `<td>${faults}</td>`,
-    `<td>${codes.map((code) => `<code>${code}</code>`).join("<br>")}</td>`,
+    `<td>${[...codes, ...rules].map((code) => `<code>${code}</code>`).join("<br>")}</td>`,
     `<td class="why">${escapeHtml(summary)}</td>`,
   ];
   return `<tr class="${verdict.replace(" ", "-")}">${cells.join("")}</tr>`;

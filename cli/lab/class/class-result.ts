@@ -23,8 +23,10 @@ export interface ClassResult {
   readonly date: string;
   readonly summary: string;
   readonly notes: readonly string[];
-  /** Each violated rule with the number of submissions that violate it, the most frequent first. */
+  /** Each failure code with the number of submissions that have it, the most frequent first. */
   readonly faults: readonly (readonly [RuleName, number])[];
+  /** The same for the rules behind the code `breaks-rule`. */
+  readonly rules: readonly (readonly [string, number])[];
   readonly submissions: readonly ClassRow[];
 }
 
@@ -32,8 +34,10 @@ export interface ClassRow {
   readonly submission: string;
   readonly verdict: LabResult["verdict"];
   readonly faults: number;
-  /** The rules that the submission violates, without duplicates, in alphabetical order. */
+  /** The submission's failure codes, without duplicates, in alphabetical order. */
   readonly codes: readonly RuleName[];
+  /** The keys of the rules behind the code `breaks-rule`, in alphabetical order. */
+  readonly rules: readonly string[];
   readonly summary: string;
   /** The report's path relative to `--out`, with a forward slash, or null if there is no report. */
   readonly report: string | null;
@@ -42,21 +46,31 @@ export interface ClassRow {
 export function judgedRow({ name, reportFolder }: Submission, result: LabResult): ClassRow {
   const { verdict, summary, scenarios } = result;
   const codes = [...new Set(scenarios.flatMap(({ failure }) => failure?.code ?? []))].sort();
+  const rules = scenarios.flatMap(({ failure }) => failure?.rules ?? []).sort();
   const report = `${reportFolder}/report.html`;
-  return { submission: name, verdict, faults: codes.length, codes, summary, report };
+  return { submission: name, verdict, faults: codes.length, codes, rules, summary, report };
 }
 
 export function unjudgedRow({ name }: Submission, summary: string): ClassRow {
-  return { submission: name, verdict: "not judged", faults: 0, codes: [], summary, report: null };
+  return { submission: name, verdict: "not judged", faults: 0, codes: [], rules: [], summary, report: null };
 }
 
-export function totalsOf(rows: readonly ClassRow[]): Pick<ClassResult, "summary" | "faults"> {
+export function totalsOf(rows: readonly ClassRow[]): Pick<ClassResult, "summary" | "faults" | "rules"> {
   const count = (verdict: ClassRow["verdict"]) => rows.filter((row) => row.verdict === verdict).length;
-  const all = rows.flatMap(({ codes }) => codes).sort();
   return {
     summary: `${count("passed")} of ${rows.length} passed, ${count("failed")} failed, ${count("not judged")} not judged.`,
-    faults: [...new Set(all)]
-      .map((code) => [code, all.filter((other) => other === code).length] as const)
-      .sort((a, b) => b[1] - a[1]),
+    faults: byFrequency(rows.flatMap(({ codes }) => codes)),
+    rules: byFrequency(rows.flatMap(({ rules }) => rules)),
   };
+}
+
+function byFrequency<Name extends string>(names: readonly Name[]): [Name, number][] {
+  return [...new Set(names.toSorted())]
+    .map((name): [Name, number] => [name, names.filter((other) => other === name).length])
+    .sort((a, b) => b[1] - a[1]);
+}
+
+/** The most frequent faults, with each broken rule in place of the code `breaks-rule`. */
+export function namedFaults({ faults, rules }: ClassResult): (readonly [name: string, count: number])[] {
+  return [...faults.filter(([code]) => code !== "breaks-rule"), ...rules].sort((a, b) => b[1] - a[1]);
 }

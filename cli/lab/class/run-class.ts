@@ -115,7 +115,11 @@ class ClassRun {
       row = { ...row, summary: `The machine was overloaded, so rerun this submission. ${row.summary}` };
     this.#rows.set(submission, this.#files.addReport(submission.reportFolder, row, result));
     this.#files.update(this.#result());
-    const detail = { passed: "", failed: ` (${row.codes.join(", ")})`, "not judged": `. ${row.summary}` };
+    const detail = {
+      passed: "",
+      failed: ` (${[...row.codes, ...row.rules].join(", ")})`,
+      "not judged": `. ${row.summary}`,
+    };
     const count = `[${this.#rows.size}/${this.#submissions.length}]`;
     onProgress(`${count} ${row.submission}: ${row.verdict}${detail[row.verdict]}`);
     if (doubt === STARVED) this.#notes.push(`Rerun ${row.submission} because ${doubt}.`);

@@ -49,10 +49,10 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     const running = each(sandbox, "--json", "--scenarios", "1,2,restart", "--out", "class/out");
     expect((await running.ended(100_000)).code).toBe(0);
     expect(read(sandbox, "class/out/class.csv").split("\r\n")).toEqual([
-      "submission,verdict,faults,codes,report",
-      `"'-O'Neil, ""Zoë"" $x {id}",passed,0,,"./-O'Neil, ""Zoë"" $x {id}/report.html"`,
-      "anna,failed,1,survives-restart,./anna/report.html",
-      "index.html,not judged,0,,./index.html_/report.html",
+      "submission,verdict,faults,codes,report,rules",
+      `"'-O'Neil, ""Zoë"" $x {id}",passed,0,,"./-O'Neil, ""Zoë"" $x {id}/report.html",`,
+      "anna,failed,1,survives-restart,./anna/report.html,",
+      "index.html,not judged,0,,./index.html_/report.html,",
       "",
     ]);
     expect(JSON.parse(running.stdout) as ClassResult).toMatchObject({

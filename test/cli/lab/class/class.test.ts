@@ -47,6 +47,7 @@ function row(submission: string, ...codes: ClassRow["codes"]): ClassRow {
     verdict,
     faults: codes.length,
     codes,
+    rules: [],
     summary: "",
     report: `${submission}/report.html`,
   };
@@ -173,7 +174,7 @@ describe("the table of results for a class of students", () => {
 
   test("class.csv starts with a header row and is quoted according to RFC 4180", () => {
     expect(classCsv([{ ...row('Ng, "Zoë"', "answers", "serves"), report: null }])).toBe(
-      'submission,verdict,faults,codes,report\r\n"Ng, ""Zoë""",failed,2,answers serves,\r\n',
+      'submission,verdict,faults,codes,report,rules\r\n"Ng, ""Zoë""",failed,2,answers serves,,\r\n',
     );
     expect(excelCsv([row("李")]).toString("utf16le")).toMatch(/^\ufeffsubmission\tverdict.*\r\n李\tpassed\t/);
   });
@@ -187,6 +188,24 @@ describe("the table of results for a class of students", () => {
     "class.csv leaves the name %s unchanged",
     (name) => expect(firstCell(name)).toBe(name),
   );
+
+  test("class.csv and the most frequent faults name the rules behind breaks-rule", () => {
+    const rows = [
+      { ...row("a", "breaks-rule", "serves"), rules: ["appends-once", "saves-vote"] },
+      { ...row("b", "breaks-rule"), rules: ["saves-vote"] },
+    ];
+    expect(classCsv(rows)).toContain(
+      "a,failed,2,breaks-rule serves,./a/report.html,appends-once saves-vote\r\n",
+    );
+    expect(resultOf(...rows).faults).toEqual([
+      ["breaks-rule", 2],
+      ["serves", 1],
+    ]);
+    const [faults] = overviewHtml(resultOf(...rows)).split("<h2>Submissions");
+    expect(faults).toMatch(
+      /saves-vote.*2 of 2.*votedFor survives a restart.*serves.*1 of 2.*appends-once.*1 of 2/s,
+    );
+  });
 
   test("the class overview lists the most often violated rule first, and escapes submission names", () => {
     const html = overviewHtml(resultOf(row('<b> "#1?%', "answers", "serves"), row("b", "serves"), row("c")));
