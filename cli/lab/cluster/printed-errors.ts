@@ -48,9 +48,11 @@ export function withPrintedError(reason: string, observer: Observer, node?: stri
 /** Returns the line of a dead node's output that most likely says why it exited. */
 export function lastError(lines: readonly Line[]): string | undefined {
   const texts = lines.map(({ text }) => text).filter((text) => /^\S/.test(text) && !FRAME.test(text));
+  const exception = texts.findLast((text) => EXCEPTION.test(text));
+  if (exception !== undefined && !FAILED_RPC.test(exception)) return exception;
+  // A node may report each call that the lab drops, so a later complaint is the more likely cause.
   return (
-    texts.findLast((text) => EXCEPTION.test(text)) ??
-    texts.findLast((text) => COMPLAINT.test(text)) ??
+    texts.findLast((text) => text === exception || COMPLAINT.test(text) || /\bfatal\b/i.test(text)) ??
     texts.at(-1)
   );
 }

@@ -248,6 +248,17 @@ export const BREAKDOWNS: Record<string, { readonly edits: readonly Edit[]; reado
     ],
     says: /A exited \(exit code 7\) after printing: KeyError: old/,
   },
+  "exits after it has reported a dropped call": {
+    edits: [
+      first(
+        VOTE_HANDLER,
+        'if request["term"] < self.term:',
+        '    print("ConnectionResetError: reset by peer\\nfatal error: concurrent map writes", flush=True)',
+        "    os._exit(2)",
+      ),
+    ],
+    says: /A exited \(exit code 2\) after printing: fatal error: concurrent map writes/,
+  },
   "deadlocks when it is deposed": {
     edits: [
       [
