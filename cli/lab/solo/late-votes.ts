@@ -80,6 +80,11 @@ async function deliverLate(
   return `${call.to.id}'s vote for term ${term} arrived after A had moved on to term ${laterTerm}. A then sent AppendEntries in term ${next.rpc.term}, in which no peer had voted for it`;
 }
 
+/** Whether the node closed a call long before its timeout, as a winner may that needs no more votes. */
+function wasCancelled({ calls }: SoloNode, call: NodeCall): boolean {
+  return calls.some((other) => other.rpc.type === "vote" && other.waitedMs() > 4 * call.waitedMs());
+}
+
 /** Finds a program that checks each vote, but becomes leader only after the last reply, and does not check again. */
 async function lateSecondVote(node: SoloNode): Promise<Finding | undefined> {
   const { B, C } = node;
@@ -103,7 +108,7 @@ async function lateSecondVote(node: SoloNode): Promise<Finding | undefined> {
   const late = votes[1];
   // A node that leads at once has not waited for the second reply.
   if (hasLed() || (await node.status())?.role === "Leader")
-    return (late?.isOpen() ?? true) ? null : undefined;
+    return late === undefined || late.isOpen() || wasCancelled(node, late) ? null : undefined;
   if (late === undefined) return undefined;
   node.shown = [timely, late];
   const finding = await deliverLate(node, { call: late, deliver }, await depose(node));

@@ -26,11 +26,13 @@ function lengthIn(status: Status | null): number {
 /** Returns the first way to measure the node's log that gets a known log right: /status, RequestVote or AppendEntries. */
 export async function findMeter(node: SoloNode, known: KnownLog): Promise<LogMeter> {
   const hidden = known.length - lengthIn(known.after);
-  const fromStatus: LogMeter = async () => {
+  const fromStatus: LogMeter = async (term) => {
     const status = await node.status();
     need(status, "A did not respond to GET /status");
     node.shown.push(status);
-    return lengthIn(status) + hidden;
+    const length = lengthIn(status) + hidden;
+    // /status may lag behind the node, so RequestVote has the last word on a lost entry.
+    return length < node.B.log.length && known.votesShowLog ? await fromVote(term) : length;
   };
   const fromVote: LogMeter = async (term) => {
     const candidacy = await node.callAbove("vote", term);

@@ -9,6 +9,8 @@ export interface NodeCall extends SampleRequest {
   readonly to: PlayedPeer;
   /** Whether the node still waits for the reply. */
   readonly isOpen: () => boolean;
+  /** For how long the node has waited for the reply. */
+  readonly waitedMs: () => number;
   /** Whether the reply went out on an open connection. */
   isAnswered: boolean;
   exchange: Exchange;

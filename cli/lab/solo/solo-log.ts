@@ -121,7 +121,12 @@ export class SoloLog {
     if (growth.size === 0) return;
     const kept = changes(await this.append(B, term, 1, 1));
     samples.counting = samples.growing.filter((name) => !kept.has(name));
-    samples.measuring = [...changes(await this.append(B, term, 0, 0)).keys()];
+    if (changes(await this.append(B, term, 0, 0)).size === 0) return;
+    // A follower may safely report entries of the leader's own term. So see what it reports as a deposed leader.
+    await node.fresh();
+    await node.elect(node.B);
+    if (this.#noOp === undefined) await this.write("x");
+    samples.measuring = [...changes(await this.append(node.B, node.laterTerm(node.B), 0, 0)).keys()];
   }
 
   /** B replicates two writes to the node. Learns how to see them in its log, and whether a heartbeat commits them. */
@@ -133,10 +138,11 @@ export class SoloLog {
     const before = await node.status();
     await this.send(B, term, "x");
     await this.send(B, term, "y");
+    // Read it before the commit, because /status may show only committed entries.
+    const after = await node.status();
     const { length } = B.log;
     await this.append(B, term, length, length, length);
     this.followsCommit = this.statusBase !== null && (await this.committed()).count === length;
-    const after = await node.status();
     const vote = samples.requests.get("vote")!;
     const missing = (["lastLogIndex", "lastLogTerm"] as const).filter((name) => vote.rpc[name] === null);
     if (missing.length > 0) this.voteObstacle = `RequestVote has no ${missing.join(" and ")}`;

@@ -158,7 +158,11 @@ export class SoloNode {
     const exchange = this.#exchange("A", to.id, messageText(rpc.route, raw), "(the lab dropped the request)");
     const isOpen = (): boolean => request.socket.writable;
     const body = parseJson(raw);
-    const call: NodeCall = { path, body, rpc, from: this.#ids[0], to, isOpen, isAnswered: false, exchange };
+    let endMs = isOpen() ? undefined : exchange.atMs;
+    response.once("close", () => (endMs = this.place.journal.now));
+    const waitedMs = (): number => (endMs ?? this.place.journal.now) - exchange.atMs;
+    const from = this.#ids[0];
+    const call: NodeCall = { path, body, rpc, from, to, isOpen, waitedMs, isAnswered: false, exchange };
     this.samples.addRequest(call);
     this.#highestTerm = Math.max(this.#highestTerm, rpc.term ?? 0);
     calls.push(call);
@@ -272,7 +276,7 @@ export class SoloNode {
     if (reply.status >= 500) throw await this.#skip(`${rpc.route} failed with HTTP ${reply.status}`);
     const [line, raw] = [`HTTP ${reply.status}`, reply.text ?? ""];
     this.shown.push({ exchange: { ...exchange, reply: messageText(line, raw) } });
-    const read = readReply({ line, body: raw });
+    const read = readReply({ line, body: raw }, rpc.type);
     const flag = rpc.type === "append" ? "success" : "voteGranted";
     need(read.isYes !== null, `the lab cannot tell which field of the reply to ${rpc.route} means ${flag}`);
     const request = { path, body, rpc: readRpc({ line: rpc.route, body: json }), from, to: this.#ids[0] };

@@ -60,10 +60,11 @@ async function refuseCalls(node: SoloNode, term: number, type: "append" | "vote"
 async function askInOldTerm(node: SoloNode, last: SampleReply): Promise<Finding | undefined> {
   const term = last.request.rpc.term!;
   const own = await node.termAfter(last);
-  need(own !== null, NO_TERM);
-  if (own !== term) return undefined;
-  if ((await node.ask(node.C, term - 1)).isYes)
+  if ((await node.ask(node.C, term - 1)).isYes) {
+    need(own !== null, NO_TERM);
+    if (own !== term) return undefined;
     return `A was in term ${term} when a RequestVote for term ${term - 1} arrived from C, and A granted its vote`;
+  }
   return (await node.ask(node.C, term)).isYes ? null : undefined;
 }
 
@@ -83,22 +84,16 @@ export const VOTE_CHECKS: Record<VoteRule, Check<SoloNode>> = {
       const { B, C } = node;
       // The reply to a pre-vote would also tell the node the term.
       B.gets = C.gets = NONE;
-      const showsTerm = (await node.status())?.term != null;
-      if (!showsTerm) await node.moreCalls(B, 1);
       const term = (await node.getVote(B)).request.rpc.term!;
       const granted = `B requested a vote in term ${term}, and A granted it`;
       const again = await node.ask(B, term);
       if ((again.term ?? term) < term)
         return `${granted}. When the request arrived again, A was still in term ${again.term}`;
       // A reply may lack the term, or echo the request's, so only /status or the node's own requests confirm the rule.
-      const status = await node.status();
-      if (status?.term != null) {
-        node.shown.push(status);
-        return status.term < term ? `${granted}. After that, A was still in term ${status.term}` : null;
-      }
-      need(!showsTerm, "A did not respond to GET /status");
-      // One more election may have begun before the vote.
-      const old = Math.min(term - 1, node.calls.at(-1)!.rpc.term! + 1);
+      if (((await node.status())?.term ?? 0) >= term) return null;
+      // /status may lag behind the node, so only an election breaks the rule. One more may have begun before the vote.
+      await node.until("A did not send a RequestVote", () => node.calls.some(({ rpc }) => rpc.term !== null));
+      const old = Math.min(term - 1, Math.max(...node.calls.map(({ rpc }) => rpc.term ?? 0)) + 1);
       const next = await node.until("A did not send a RequestVote", () =>
         node.calls.find(({ rpc }) => rpc.term! > old),
       );

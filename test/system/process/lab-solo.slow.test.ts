@@ -10,6 +10,7 @@ import {
   LINGERING_PORT,
   NO_LOG_IN_VOTES,
   NO_OP,
+  NO_TERM_IN_REPLIES,
 } from "../../cli/lab/students/dialects.ts";
 import type { Edit } from "../../cli/lab/students/programs.ts";
 import { PRE_VOTE } from "../../cli/lab/students/selections.ts";
@@ -108,6 +109,11 @@ describe.concurrent("the lab, playing a node's peers,", { timeout: 180_000 }, ()
       expect(said(run)).toContain(says);
     },
   );
+
+  test("confirms refuses-old-candidate for a node that never reports its term", async ({ sandbox }) => {
+    const run = await judge(sandbox, "none", [NO_TERM_IN_REPLIES], "--scenarios", "11");
+    expect(said(run)).toContain("Confirmed refuses-old-candidate");
+  });
 
   test("names the fields that RequestVote lacks", async ({ sandbox }) => {
     const run = await judge(sandbox, "lab", NO_LOG_IN_VOTES, "--scenarios", "9,12");

@@ -65,16 +65,16 @@ export function readRpc({ line, body }: HttpMessage): RpcRequest {
   };
 }
 
-export function readReply({ line, body }: HttpMessage): RpcReply {
+export function readReply({ line, body }: HttpMessage, type?: RpcRequest["type"]): RpcReply {
   const json = parseJson(body);
   const field = fieldReader(flattened(json));
   return {
     term: whole(field("term") ?? field("currentterm")),
-    isYes: /^\S+ 2/.test(line) ? answerIn(json) : false,
+    isYes: /^\S+ 2/.test(line) ? answerIn(json, type) : false,
   };
 }
 
-function answerIn(json: unknown): boolean | null {
+function answerIn(json: unknown, type?: RpcRequest["type"]): boolean | null {
   const all = flattened(json);
   const field = fieldReader(all);
   const isFlag = (value: unknown): value is boolean => typeof value === "boolean";
@@ -83,6 +83,8 @@ function answerIn(json: unknown): boolean | null {
   const name = SUCCESS_FIELDS.find((one) => isFlag(field(one)));
   const flags = [json, ...Object.values(all)].filter(isFlag);
   if (name === undefined) return flags.length === 1 ? flags[0]! : null;
+  // This is the paper's name for the answer, so another flag, such as `"conflict":false`, casts no doubt on it.
+  if (type === "append" && name === "success") return field(name) === true;
   if (field(name) === false || field("voted") === false) return false;
   // `"ok":true` may only mean that the request was handled, while another field has the answer.
   const isInDoubt = Object.entries(all).some(

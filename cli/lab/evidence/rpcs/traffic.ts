@@ -56,7 +56,13 @@ export class Traffic {
         request: messageText(rpc.request.route, message.body),
         reply: reply ? messageText(`HTTP ${status}`, reply.body) : "the connection closed without a reply",
       };
-      const ended = { ...rpc, endMs: this.#now(), reply: reply && readReply(reply), status, exchange };
+      const ended = {
+        ...rpc,
+        endMs: this.#now(),
+        reply: reply && readReply(reply, rpc.request.type),
+        status,
+        exchange,
+      };
       if (this.rpcs.push(ended) > MAX_RPCS) this.rpcs.splice(0, MAX_RPCS / 2);
       this.#listener.ended(ended);
     };

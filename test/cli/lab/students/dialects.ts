@@ -247,6 +247,71 @@ ${START}`,
   },
   "votes that are counted after the last reply": { edits: COUNTS_AFTER_LOOP },
   "the follower's own log length in each success": { edits: [OWN_LENGTH] },
+  "its log length in a success only if the last entry is from the leader's term": {
+    edits: [
+      [
+        OWN_LENGTH[0],
+        '{"term": self.term, "success": True, "match_index": len(self.log) - 1 if self.term_at(len(self.log) - 1) == self.term else last_new}',
+      ],
+      ["[peer] = end - 1", '[peer] = reply["match_index"]'],
+    ],
+  },
+  "a second flag in each success": {
+    edits: [[OWN_LENGTH[0], '{"term": self.term, "success": True, "conflict": False}']],
+  },
+  "only committed entries in /status": {
+    edits: [['"log": self.log,', '"log": self.log[: self.commit_index + 1],']],
+    scenarios: "12",
+    skipped: ALL_SOLO_RULES.filter((name) => !/^(keeps|appends|limits|counts|commits)-/.test(name)),
+  },
+  "a /status that lags": {
+    edits: [
+      [
+        START,
+        `def publish(status=node.status):
+    while True:
+        with lock:
+            node.status = lambda snapshot=json.dumps(status()): json.loads(snapshot)
+        time.sleep(0.3)
+
+
+in_thread(publish)
+${START}`,
+      ],
+    ],
+    scenarios: "10,11",
+    skipped: ALL_SOLO_RULES.filter((name) => /^(keeps|appends|limits|compares|counts|commits)-/.test(name)),
+  },
+  "a winner that cancels its other RequestVote": {
+    edits: [
+      [
+        START,
+        `import http.client, socket
+
+waiting = []
+
+
+def call(peer, path, body, send=call):
+    if path != "/request_vote":
+        while waiting:
+            try:
+                waiting.pop().sock.shutdown(socket.SHUT_RDWR)
+            except Exception:
+                pass
+        return send(peer, path, body)
+    connection = http.client.HTTPConnection(peer.removeprefix("http://"), timeout=5)
+    waiting.append(connection)
+    try:
+        connection.request("POST", path, json.dumps(body), {"Content-Type": "application/json"})
+        return json.load(connection.getresponse())
+    except Exception:
+        return None
+
+
+${START}`,
+      ],
+    ],
+  },
   "no term in its replies": {
     edits: [NO_TERM_IN_REPLIES],
     scenarios: "10-12",
