@@ -40,7 +40,7 @@ async function untilHealthy(shell: Shell, ...ports: number[]): Promise<void> {
 }
 
 describe.runIf(hasPrivateNetworks && hasTool("curl"))("on the default ports", { timeout: 180_000 }, () => {
-  const [, , firstWrite, crash, underWrangler] = blocks as [string, string, string, string, string];
+  const [, firstWrite, , crash, underWrangler] = blocks as [string, string, string, string, string];
   const [written, recovered] = blocksOf("README.md", "text").map(anonymous);
 
   test("the README's local commands print what it shows, whichever node crashes", async ({ sandbox }) => {
