@@ -5,9 +5,9 @@ import { blocksOf } from "../package/tarball/blocks-of.ts";
 import { run } from "../package/tarball/project.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../support/process/sandbox-test.ts";
 
-/** Runs the client guide's esbuild line, and then the bundle, in a folder without node_modules. */
+/** Runs the embedding guide's esbuild line, and then the bundle, in a folder without node_modules. */
 
-const LINE = blocksOf("docs/guides/client.md", "sh").find((block) => block.startsWith("esbuild "))!;
+const LINE = blocksOf("docs/guides/embedding.md", "sh").find((block) => block.startsWith("esbuild "))!;
 
 // The program has a `createRequire` of its own, with which the banner must not collide.
 const PROGRAM = `

@@ -179,8 +179,13 @@ test("the tutorial's first Worker accepts a booking, and the seats example then 
 });
 
 describe("the `defineObject` guide", () => {
-  /** The guide's code blocks, keyed by the file name in each block's first line. */
-  const { "src/presence.ts": presence, ...files } = filesOf("docs/guides/objects.md");
+  /** The code blocks about objects, keyed by the file name in each block's first line. */
+  const { "src/presence.ts": presence, ...files } = {
+    ...filesOf("docs/guides/objects.md"),
+    ...filesOf("docs/guides/groups.md"),
+    ...filesOf("docs/guides/embedding.md"),
+    ...filesOf("docs/guides/state-machines.md"),
+  };
   let folder: string;
 
   beforeAll(() => {
