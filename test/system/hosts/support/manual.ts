@@ -4,7 +4,10 @@ import { CHECKOUT } from "../../../support/process/sandbox.ts";
 
 const PROCEDURES = ["members", "backup", "monitoring", "disks", "upgrading"];
 
-/** A line of a procedure, and the address of the machine that its comment names. */
+/** The machine that runs a command that works anywhere. */
+const ANYWHERE = "10.0.0.1";
+
+/** A line of a procedure, and the address of the machine that runs it. */
 export interface Step {
   readonly command: string;
   readonly address: string;
@@ -39,13 +42,14 @@ export class Manual {
     return this.#blocks.splice(at, 1)[0]!.script;
   }
 
-  /** The next block under this heading, in which every line ends with `# on ADDRESS`. */
+  /** The next block under this heading. A line that starts a node or opens a data directory must end with `# on ADDRESS`. */
   steps(heading: string): Step[] {
     const lines = this.script(heading).trim().split("\n");
     return lines.map((line) => {
       const [, command, address] = /^(.*?)\s+# on (\S+)$/.exec(line) ?? [];
-      if (command === undefined || address === undefined) throw new Error(`no machine is named: ${line}`);
-      return { command, address };
+      if (command !== undefined && address !== undefined) return { command, address };
+      if (/^raft-lite node |--data-dir/.test(line)) throw new Error(`no machine is named: ${line}`);
+      return { command: line, address: ANYWHERE };
     });
   }
 }
