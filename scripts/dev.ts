@@ -110,6 +110,9 @@ child.on("exit", async (code) => {
   process.exit(isStopping ? 0 : (code ?? 1));
 });
 
+// The reader of a pipe, such as `head`, has exited.
+process.stdout.on("error", () => stop());
+
 let greeted = false;
 for await (const line of createInterface({ input: child.stdout })) {
   const isLogLine = /^\[(Node|Leader) /.test(line);

@@ -11,6 +11,7 @@ import { quoted } from "../support/terminal/shell-text.ts";
 /** `raft-lite certs DIR --hosts …`: makes a CA and a certificate for nodes, or renews the certificate. */
 export function certsCommand(): Command {
   return new Command("certs")
+    .summary("create or renew TLS certificates")
     .description("create a CA and a node certificate; run it again to renew the certificate")
     .argument("<dir>", "output directory")
     .option("--hosts <list...>", "host names and IP addresses of the nodes (default: same as the last run)")

@@ -52,6 +52,7 @@ type ChaosFlags = Partial<Record<"command" | "tokenFile" | "ca", string | undefi
 /** `raft-lite chaos cut B`: injects or undoes a fault, in a cluster that allows fault injection. */
 export function chaosCommand(): Command {
   return callingCommand("chaos", "the nodes that npm start runs")
+    .summary("crash or partition a node")
     .description("crash or partition a node; requires npm start, npm run dev or RAFT_CHAOS=1")
     .addArgument(
       new Argument("<action>", "start undoes stop, and reconnect undoes cut").choices(CHAOS_ACTIONS),

@@ -23,9 +23,9 @@ type Options<Chosen extends Ec2CommandName> = Parameters<Ec2Commands[Chosen]>[0]
 
 /** `raft-lite ec2 …`: a cluster on EC2. `run` receives the chosen command with its parsed flags. */
 export function ec2Command(run: typeof runUntilStopped = runUntilStopped): Command {
-  const parent = new Command("ec2").description(
-    "manage a cluster on EC2: three instances in three zones (docs/operating/ec2.md)",
-  );
+  const parent = new Command("ec2")
+    .summary("manage a cluster on EC2")
+    .description("manage a cluster on EC2: three instances in three zones (docs/operating/ec2.md)");
   /**
    * Defines a subcommand, whose parsed flags become the options of its function in cli/ec2/commands. The caller may override
    * `action`.

@@ -23,6 +23,7 @@ export function healthCommand(): Command {
   command.options.find(({ long }) => long === "--url")!.description =
     "node to check (default: the node at RAFT_HOST and RAFT_PORT, or 127.0.0.1:8000)";
   return command
+    .summary("check the health of one node")
     .description("check one node; exits with 0 if it is healthy and 1 otherwise")
     .argument("[url]", "same as --url")
     .action(async (typed: string | undefined) => {

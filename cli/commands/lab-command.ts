@@ -33,6 +33,7 @@ Examples:
 /** `raft-lite lab`: tests a Raft implementation with the scenarios of a course's lab assignment. */
 export function labCommand(): Command {
   return new Command("lab")
+    .summary("run the lab scenarios and write a report")
     .description(
       "run the lab scenarios on three new nodes and write a report; exits with 1 (failed) or 3 (not judged) unless they pass",
     )

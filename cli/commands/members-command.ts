@@ -16,6 +16,7 @@ const REMOVE_TIMEOUT_MS = 30_000;
 export function membersCommand(): Command {
   return callingCommand("members")
     .alias("member")
+    .summary("list or remove the cluster's members")
     .description("list the cluster's members, as reported by the leader")
     .argument("[url...]", "nodes to try until one responds; same as --url")
     .option("--json", "print JSON")

@@ -24,6 +24,7 @@ interface RestoreFlags {
 /** `raft-lite restore`: makes a new cluster with one member from a backup. */
 export function restoreCommand(): Command {
   return new Command("restore")
+    .summary("restore a backup into a new cluster")
     .description("restore a backup into an empty data directory, creating a single-member cluster")
     .argument("<file>", "backup file (plain or gzipped), or - for standard input")
     .requiredOption("--data-dir <dir>", "an empty or new directory")

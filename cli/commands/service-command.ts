@@ -19,6 +19,7 @@ export function serviceCommand(): Command {
   const ofNode = [...command.options];
   return command
     .name("service")
+    .summary("print a systemd unit for a node")
     .description("print a hardened systemd unit that runs a node with these flags")
     .option(
       "--user <name>",

@@ -10,6 +10,7 @@ import { nodeCommand } from "./node-command.ts";
 /** `raft-lite start`: runs a cluster on this machine, each node in a process of its own. */
 export function startCommand(): Command {
   const start: Command = new Command("start")
+    .summary("run a cluster on this machine")
     .description("run a cluster on this machine; Ctrl+C stops all nodes")
     .option("--nodes <count>", "number of nodes, from 1 to 9", String(DEFAULT_NODES))
     .option("--port <port>", "port of the first node; the others use consecutive ports", String(DEFAULT_PORT))

@@ -13,6 +13,7 @@ const TIMEOUT_MS = 2000;
 /** `raft-lite status`: shows the leader, the followers, and nodes that do not answer. Exit code 1 when writes cannot commit. */
 export function statusCommand(): Command {
   return callingCommand("status", `${LOCAL_HOST}, ports ${DEFAULT_PORT} to ${DEFAULT_PORT + 2}`)
+    .summary("show the status of each node")
     .description(
       "show the status of each node; exits with 1 if writes cannot commit or the nodes belong to different clusters",
     )

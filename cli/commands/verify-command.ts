@@ -11,6 +11,7 @@ import { verdictText } from "../verify/verdict-text.ts";
  */
 export function verifyCommand(): Command {
   return new Command("verify")
+    .summary("check the nodes' recordings against Raft's rules")
     .description("check the nodes' recordings; exits with 1 if they violate a Raft rule or were modified")
     .argument("<dir...>", "data directories, recording directories, or a parent directory such as .raft-lite")
     .option("--json", "print JSON")

@@ -1,5 +1,6 @@
 import { credentialWarnings } from "../../shared/http/access/credential-warnings.ts";
 import { checkSuccessor, parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
+import { plural } from "../../shared/text/plural.ts";
 import { warn } from "../../shared/text/warn.ts";
 import { readCredentialFile } from "../support/arguments/secrets.ts";
 import { errorLine } from "../support/terminal/output.ts";
@@ -10,11 +11,11 @@ const READ_EVERY_MS = 1000;
 /** For each flag: describes the file's content in one line, without any secret. Throws `bad-credential`. */
 const DESCRIBE = {
   "--secret-file": (what: string, text: string) =>
-    parseSecrets(what, text).length === 1 ? "one secret" : "two secrets, of which the first is sent",
-  "--token-file": (what: string, text: string) =>
-    `tokens ${parseTokens(what, text)
-      .map(({ name }) => name || "(no name)")
-      .join(", ")}`,
+    parseSecrets(what, text).length === 1 ? "one secret" : "two secrets; the first is sent to peers",
+  "--token-file": (what: string, text: string) => {
+    const names = parseTokens(what, text).map(({ name }) => name);
+    return names.includes("") ? plural(names.length, "unnamed token") : `tokens ${names.join(", ")}`;
+  },
 };
 
 type CredentialFlag = keyof typeof DESCRIBE;
@@ -57,13 +58,13 @@ export function followCredentials(
       if (text === readLast && (text !== inForce || lastError !== "")) {
         inForce = text;
         lastError = "";
-        notify(`Read ${file} again: ${DESCRIBE[flag](flag, text)}`);
+        notify(`Reloaded ${file}: ${DESCRIBE[flag](flag, text)}`);
         credentialWarnings(`${flag} ${file}`, text).forEach(warn);
       }
       readLast = text;
     } catch (error) {
       if (lastError !== errorLine(error))
-        notify(`Goes on with what ${file} held before: ${errorLine(error)}`);
+        notify(`Keeping the previous content of ${file}: ${errorLine(error)}`);
       lastError = errorLine(error);
     }
   };

@@ -45,8 +45,8 @@ export function decide(findings: readonly SurveyResult[], isListed: boolean): De
   }
   const problems = problemsOf(findings);
   if (problems !== "")
-    return wait(`no cluster was found, and a founding needs all listed nodes: ${problems}`);
-  if (!isListed) return wait("no cluster was found, and only listed nodes may found one");
+    return wait(`no cluster was found, and bootstrapping needs all listed nodes: ${problems}`);
+  if (!isListed) return wait("no cluster was found, and only listed nodes can bootstrap one");
   const others = findings.flatMap((one) => (one.type === "answer" ? one.storeId : []));
   if (new Set(others).size < others.length || others.length + 1 < MIN_LISTED_NODES)
     return wait("several listed addresses lead to the same node: list each node once");

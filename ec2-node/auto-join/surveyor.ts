@@ -16,7 +16,7 @@ const PAUSE_MS = 250;
 const PERMISSION_MS = 1000;
 const LOG_AGAIN_AFTER_MS = 60_000;
 const NEVER = Number.POSITIVE_INFINITY;
-const ASKING = "waits for the answers of the listed nodes";
+const ASKING = "is waiting for the listed nodes to respond";
 
 export interface SurveyorOptions {
   /** Whether the settings show that the peer list includes this node. If not, a survey may still discover that it does. */
@@ -92,9 +92,9 @@ export class ListSurveyor implements Surveyor {
   #describe(decision: Decision): string {
     switch (decision.type) {
       case "found":
-        return "may found a cluster: all listed nodes answer, and none has one";
+        return "can bootstrap a cluster: all listed nodes have responded, and none has one";
       case "join":
-        return `asks to join cluster ${decision.clusterId}, and waits for its leader`;
+        return `has asked to join cluster ${decision.clusterId}, and is waiting for its leader`;
       case "wait":
         return `waits: ${decision.reason}`;
       case "wait-for-removal": {
@@ -103,7 +103,7 @@ export class ListSurveyor implements Surveyor {
         const flags = [needsTls && "--ca", needsToken && "--token-file"].filter(Boolean).join(" and ");
         const words = ["members", "remove", this.#id, "--url", url];
         const line = this.#options.commandLine?.(words) ?? `raft-lite ${words.join(" ")}`;
-        return `waits: a member has its id, with another data directory. ${REMOVAL_NEEDS_QUORUM}. If that directory is lost, run${flags && ` with your ${flags}`}: ${line}`;
+        return `is waiting: a member has the same ID, but a different data directory. ${REMOVAL_NEEDS_QUORUM}. If that directory is lost, run${flags && ` with your ${flags}`}: ${line}`;
       }
     }
   }

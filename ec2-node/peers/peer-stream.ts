@@ -100,7 +100,7 @@ export class PeerStream {
       reader.push(chunk);
     });
     socket.on("error", (error) => this.#fail("broken", error.message));
-    socket.on("close", () => this.#fail("broken", "the connection closed before the whole reply came"));
+    socket.on("close", () => this.#fail("broken", "the connection closed before the reply was complete"));
   }
 
   /** Whether an RPC may be made now. */
@@ -148,7 +148,7 @@ export class PeerStream {
   #finish(status: number, body: ExchangeBody): void {
     const rpc = this.#rpcs.shift();
     if (rpc === undefined) {
-      this.#fail("broken", "a reply came that nobody asked for");
+      this.#fail("broken", "received an unsolicited reply");
       return;
     }
     rpc.resolve({ status, body });

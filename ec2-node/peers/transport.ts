@@ -91,7 +91,7 @@ export class HttpTransport implements Transport {
   }
 
   async post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
-    if (typeof body !== "string") throw new TransportError("broken", "only text travels by plain HTTP");
+    if (typeof body !== "string") throw new TransportError("broken", "plain HTTP supports only text RPCs");
     const target = getOrAdd(this.#targets, address, () => parseTarget(address));
     const pending = this.pendingTo(address);
     const startedAt = performance.now();
@@ -184,7 +184,7 @@ export class HttpTransport implements Transport {
         if (connection?.isSpare && this.#idleSockets(target).length >= READY_CONNECTIONS)
           request.socket?.destroy();
         if (!answered)
-          reject(classify(address, new Error("the connection closed before the whole reply came")));
+          reject(classify(address, new Error("the connection closed before the reply was complete")));
       });
       request.end(body);
     });

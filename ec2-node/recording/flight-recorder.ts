@@ -83,7 +83,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
       call();
     } catch (error) {
       isBroken = true;
-      notice(`a fault in the recorder (${(error as Error)?.stack ?? error}); nothing more is recorded`);
+      notice(`the recorder failed (${(error as Error)?.stack ?? error}); recording has stopped`);
     }
   }
 
@@ -152,7 +152,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
       if (isFirst) await begin(directory!.fileOf(lines.segment));
       await append(bytes);
       newFile = null;
-      if (isFailing) notice(`records to ${options.directory} again`);
+      if (isFailing) notice(`resumed recording to ${options.directory}`);
       isFailing = false;
       if (recorder.hasNextFile) await write();
     } catch (error) {
@@ -181,7 +181,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
   /** Resumes recording after a failure, or after the queue overflowed during a slow write. */
   function resume(): void {
     if (!isFailing) {
-      notice(`${options.directory} takes records too slowly; ${recorder.dropped} are lost`);
+      notice(`${options.directory} is too slow for recording; ${recorder.dropped} records were dropped`);
     }
     recorder.resume();
   }

@@ -51,7 +51,7 @@ export function identityOf(files: TlsFiles): Identity {
   try {
     createSecureContext(pem);
   } catch (error) {
-    throw badFile(files.cert, `is refused by OpenSSL: ${(error as Error).message}`);
+    throw badFile(files.cert, `was rejected by OpenSSL: ${(error as Error).message}`);
   }
   const path = signersOf(own, [...trusted.toSorted((a, b) => endOf(b) - endOf(a)), ...chain]);
   return { pem, endsAt: Math.min(...path.map(endOf)), flaw: flawOf(files, path, trusted) };

@@ -77,8 +77,7 @@ export class NodeTls {
   }
 
   #reportProblem(problem: string): void {
-    if (problem !== this.#reportedProblem)
-      this.notify(`Goes on with the certificate that it had: ${problem}`);
+    if (problem !== this.#reportedProblem) this.notify(`Keeping the current certificate: ${problem}`);
     this.#reportedProblem = problem;
   }
 
@@ -89,7 +88,7 @@ export class NodeTls {
     this.#reportedProblem = "";
     for (const listener of this.onRenewed) listener(isWithdrawn);
     this.notify(
-      `Read the TLS files again: the certificate is valid until ${new Date(next.endsAt).toISOString()}`,
+      `Reloaded the TLS files: the certificate is valid until ${new Date(next.endsAt).toISOString()}`,
     );
     this.#warn();
   }
@@ -103,7 +102,7 @@ export class NodeTls {
     };
     if (flaw !== null) warn(`Other nodes will refuse this certificate: ${flaw}`);
     if (this.isOptional)
-      warn("Lets in plain HTTP without a certificate: remove --tls-optional once all nodes have TLS");
+      warn("Accepting plain HTTP without a certificate: remove --tls-optional once all nodes have TLS");
     if (endsAt - now > CERTIFICATE_WARNING_MS) return;
     const when = `${endsAt < now ? "expired" : "expires"} on ${new Date(endsAt).toISOString()}`;
     warn(`The certificate ${this.#settings.certFile}, or its CA, ${when}: renew it`);

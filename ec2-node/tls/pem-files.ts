@@ -35,7 +35,7 @@ export function readPem(flag: string, path: string): PemFile {
     throw badFile({ name }, "is not PEM: it has no -----BEGIN line; openssl converts DER and PKCS #12");
   }
   if (/^-/m.test(text.replace(BLOCKS, "").replace(/^---\r?$/gm, ""))) {
-    throw badFile({ name }, "is cut off: a -----BEGIN line has no -----END line");
+    throw badFile({ name }, "is truncated: a -----BEGIN line has no -----END line");
   }
   return { name, text };
 }
@@ -69,7 +69,7 @@ export function privateKeyOf(file: PemFile): KeyObject {
   try {
     return createPrivateKey(block);
   } catch {
-    throw badFile(file, "is damaged, or no key for TLS");
+    throw badFile(file, "is damaged, or is not a TLS key");
   }
 }
 

@@ -14,7 +14,7 @@ import { certificateProblem, TLS_REQUIRED } from "./tls-problem.ts";
 /** RFC 8446, 5.1: the first byte of a handshake. No HTTP request begins with it. */
 const HANDSHAKE = 22;
 const HANDSHAKE_WITHIN_MS = 10_000;
-const NO_CERTIFICATE = "it shows no certificate";
+const NO_CERTIFICATE = "it presented no certificate";
 
 interface Arrival {
   readonly socket: Socket;
@@ -70,7 +70,7 @@ export class TlsListener {
       const wasRefused = this.#hasSslError;
       this.#hasSslError = false;
       if (!wasRefused && !this.#hangUps.record(from)) return;
-      const message = `The TLS handshake with a caller at ${from} failed: it may trust another CA, or expect another name in this node's certificate`;
+      const message = `The TLS handshake with ${from} failed: it may trust a different CA, or expect a different name in this node's certificate`;
       this.#tls.reportRefusal("tls-handshake", from, message);
     });
     socket.once("data", (first: Buffer) => {
@@ -94,8 +94,8 @@ export class TlsListener {
     const asksForStream = this.#asksForCertificates && headers.upgrade?.toLowerCase() === PEER_PROTOCOL;
     if (this.serves(socket)) return asksForStream ? this.peerRefusal(socket) : null;
     const from = socket.remoteAddress ?? "";
-    this.#tls.reportRefusal(TLS_REQUIRED, from, `Refused plain HTTP from ${from}: this port speaks TLS`);
-    const message = "this port speaks TLS, and the request came as plain HTTP: use https://";
+    this.#tls.reportRefusal(TLS_REQUIRED, from, `Refused plain HTTP from ${from}: this port requires TLS`);
+    const message = "this port requires TLS, but the request used plain HTTP: use https://";
     return httpError(400, TLS_REQUIRED, message, { outcome: "none" });
   }
 
@@ -104,7 +104,7 @@ export class TlsListener {
     if (socket !== undefined && this.mayBePeer(socket)) return null;
     const problem = (socket && this.#problems.get(socket)) ?? NO_CERTIFICATE;
     this.#reportUntrusted(socket, problem);
-    return httpError(403, "certificate-refused", `the caller is no node of this cluster: ${problem}`);
+    return httpError(403, "certificate-refused", `the caller is not a node of this cluster: ${problem}`);
   }
 
   /** Ends the handshakes that are under way. */
@@ -122,7 +122,7 @@ export class TlsListener {
   #reportUntrusted(socket: Socket | undefined, problem: string): void {
     const from = socket?.remoteAddress ?? "";
     const code = problem === NO_CERTIFICATE ? "certificate-missing" : "certificate-refused";
-    this.#tls.reportRefusal(code, from, `Refused a caller at ${from} as a node: ${problem}`);
+    this.#tls.reportRefusal(code, from, `Refused a peer connection from ${from}: ${problem}`);
   }
 
   /**

@@ -15,7 +15,7 @@ export function speaksNoTls(error: unknown): boolean {
  * that sets the trusted CAs.
  */
 export function certificateProblem(code: string, caFlag: string): string | null {
-  if (UNTRUSTED.test(code)) return `its certificate is not signed by a CA that ${caFlag} names`;
+  if (UNTRUSTED.test(code)) return `its certificate is not signed by a CA in ${caFlag}`;
   if (code === "CERT_HAS_EXPIRED") return "its certificate has expired";
   if (code === "CERT_NOT_YET_VALID") return "its certificate is not valid yet: check the clocks";
   if (code === "INVALID_PURPOSE") return "its certificate is not for both serverAuth and clientAuth";

@@ -28,7 +28,7 @@ export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request
     const details = { routes: listed.map(({ method, path: shown }) => `${method} ${shown}`) };
     if (METHOD_PATH.test(path)) throw notRemoteError(details);
     const why = OF_CONSUL.test(path) ? `: ${NOT_OF_CONSUL}` : "";
-    throw httpError(404, "unknown-route", `there is no such route${why}; see routes`, details);
+    throw httpError(404, "unknown-route", `route not found${why}; see the routes field`, details);
   }
   allow.push("OPTIONS");
   if (request.method === "OPTIONS")

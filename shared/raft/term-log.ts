@@ -52,7 +52,7 @@ export function appendEntry(log: TermLog, entry: Entry): void {
     () => `${entry.index} after ${log.lastIndex}`,
   );
   const term = lastTerm(log);
-  invariant(entry.term >= term, "terms never fall along the log", () => `${entry.term} after ${term}`);
+  invariant(entry.term >= term, "terms never decrease along the log", () => `${entry.term} after ${term}`);
   if (entry.term > term) log.runs.push({ term: entry.term, first: entry.index });
   log.lastIndex = entry.index;
   log.sizes.push(entry.size);

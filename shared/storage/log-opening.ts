@@ -27,7 +27,7 @@ export interface StoreIdentity {
 export function readIdentity(sql: SqlStorage): Meta {
   const tables = existingTables(sql);
   if (tables.size < 3)
-    throw damaged("meta", "all rows", `of three tables only ${[...tables].join(", ")} exist`);
+    throw damaged("meta", "all rows", `only ${[...tables].join(", ")} of the three tables exist`);
   return readMeta(sql);
 }
 
@@ -39,7 +39,7 @@ export function* readState(
   const hardState = readHardState(sql);
   const summary = yield* verifyLog(sql, parseLogStart(logStart));
   if (hardState.term < summary.lastTerm) {
-    const problem = `its term ${hardState.term} is below the log's last, ${summary.lastTerm}`;
+    const problem = `its term ${hardState.term} is lower than the log's last term, ${summary.lastTerm}`;
     throw damaged("hard_state", "id=1", problem);
   }
   for (const [key, index] of Object.entries({ applied, committed })) {

@@ -52,13 +52,13 @@ export function existingTables(sql: SqlStorage): Set<string> {
  */
 export function checkVersion(version: number): void {
   if (version < SCHEMA_VERSION) {
-    const message = `This data was written before the first release (schema ${version}), and no release reads it.`;
+    const message = `This data was written before the first release (schema ${version}), and cannot be read.`;
     throw new RaftLiteError("storage-too-old", message, { details: { version } });
   }
   if (version <= NEWEST_KNOWN) return;
   throw new RaftLiteError(
     "storage-too-new",
-    `This data was written by a newer Raft Lite (schema ${version}; this one knows up to ${NEWEST_KNOWN}). ` +
+    `This data was written by a newer Raft Lite (schema ${version}; this release supports up to ${NEWEST_KNOWN}). ` +
       "Nothing was changed. Run the newer version.",
     { details: { version, known: NEWEST_KNOWN } },
   );

@@ -34,6 +34,6 @@ export function provesDamage(error: unknown): boolean {
 
 /** Creates the error for a storage failure that says nothing about the data. */
 export function storageUnavailable(cause: unknown): RaftLiteError {
-  const message = `The storage is unavailable for now (${messageOf(cause)}). Keep the data: the node continues with it at its next start.`;
+  const message = `Storage is temporarily unavailable (${messageOf(cause)}). Keep the data: the node will resume from it when it restarts.`;
   return new RaftLiteError("storage-unavailable", message, { status: 503, cause });
 }

@@ -151,12 +151,13 @@ export abstract class SqliteStorage implements DurableStorage {
 
   #exec(query: string, given: SqlBinding[]): Record<string, SqlValue>[] {
     this.beforeUse();
-    if (given.length > MAX_BINDINGS) throw new Error(`${given.length} bindings, the most is ${MAX_BINDINGS}`);
+    if (given.length > MAX_BINDINGS)
+      throw new Error(`${given.length} bindings exceed the limit of ${MAX_BINDINGS}`);
     for (let at = 0; at < given.length; at++) given[at] = toSqlite(given[at]!);
     const bindings = given as SqliteBinding[];
     const { statement, writes } = this.#prepare(query);
     if (statement === null && bindings.length > 0)
-      throw new Error("several statements at once cannot have bindings");
+      throw new Error("a multi-statement query cannot have bindings");
     const alone = writes && !this.#inTransaction;
     // Wrap several statements in a transaction, or an error in one of them would leave the earlier ones written.
     if (alone && statement === null) return this.transactionSync(() => this.#exec(query, given));
@@ -178,7 +179,7 @@ export abstract class SqliteStorage implements DurableStorage {
     if (known !== undefined) return known;
     const text = query.replace(LEADING_BLANKS, "");
     if (RESERVED.test(text) && !READS.test(text))
-      throw new Error(`not to be run through this port: ${text.slice(0, 40)}`);
+      throw new Error(`statement not allowed: ${text.slice(0, 40)}`);
     const several = isSeveral(text);
     const prepared: PreparedStatement = {
       statement: several ? null : this.#guard(() => this.#database.prepare(query)),

@@ -90,7 +90,7 @@ class StateReader {
         return pairs;
       }
       default:
-        throw new TypeError(`the stored state has a ${name}, which this release does not know`);
+        throw new TypeError(`the stored state has a ${name}, which this release does not support`);
     }
   }
 

@@ -63,6 +63,11 @@ test.each<[string, RegExp, NodeJS.Signals]>([
   expect({ isAsked, code, signal }).toEqual({ isAsked: true, code: 0, signal: null });
 });
 
+test("`npm run dev | head` stops without a stack trace", async () => {
+  const { code, stderr } = await run(["--port", "0"], (_, running) => running.stdout!.destroy());
+  expect({ code, stderr }).toEqual({ code: 0, stderr: expect.not.stringContaining("EPIPE") });
+});
+
 test("wrangler's errors are shown, but not the trace that esbuild may print during a stop", async () => {
   expect((await run(["--port", "0", "--no-such-flag"], () => undefined)).stderr).toContain(
     "Unknown argument",

@@ -48,6 +48,6 @@ export async function fillAndEmpty(cluster: Cluster<TestNode>): Promise<void> {
       });
     }
   }
-  expect(away.lines.join("\n")).toContain("Took in the snapshot");
+  expect(away.lines.join("\n")).toContain("Installed a snapshot");
   for (const name of kept) expect(await away.get(`kept/${name}`)).toBe(name);
 }

@@ -107,8 +107,11 @@ describe("the alarm", () => {
     const log = vi.spyOn(console, "log");
     expect((await ask("/A/chaos/crash", { method: "POST" })).status).toBe(200);
     await until("A says that it has started", async () =>
-      log.mock.calls.some(([line]) => line === "[Node A] Started") ? true : undefined,
+      log.mock.calls.some(([line]) => /^\[Node A\] Started from storage, .* \(term \d/.test(line))
+        ? true
+        : undefined,
     );
+    expect(log).toHaveBeenCalledWith("[Node A] Crashing on request");
     log.mockRestore();
     for (const id of ["B", "C"]) await ask(`/${id}/chaos/start`, { method: "POST" });
     await leaderOf();

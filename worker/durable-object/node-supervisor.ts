@@ -100,6 +100,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
       stop: () => this.#stop(),
       start: () => state.blockConcurrencyWhile(() => this.#openSoon()),
       forgetFailures: () => this.forgetFailures(),
+      log: (line) => this.#log("log", line),
     });
   }
 
@@ -155,7 +156,8 @@ export class NodeSupervisor<Machine extends StateMachine> {
     const maxMs = this.#state.storage.sql.databaseSize < SMALL_STORAGE_BYTES ? SHORT_BACKOFF_MS : undefined;
     const backoffMs = failures.recordRestart(this.#key, this.#failed(), Date.now(), maxMs);
     if (backoffMs !== null) {
-      const why = "the object died without a word, over opening its node or soon after: is its storage full?";
+      const why =
+        "the Durable Object crashed without an error during or shortly after startup; check whether its storage is full";
       this.#log("error", `${why} ${nextAttempt(backoffMs)}`);
     }
     // A node that must keep running sets an alarm to wake itself after an eviction. So if no such alarm is pending, start
@@ -229,7 +231,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
     // A Durable Object that RAFT_NODES does not list is still a node if it has tables, because removal from the list does
     // not end a membership.
     const isNode = listed === undefined ? this.#hasTables : listed.url === null;
-    if (!isNode) return httpError(404, "unknown-node", `RAFT_NODES has no object of the name "${id}"`);
+    if (!isNode) return httpError(404, "unknown-node", `RAFT_NODES has no Durable Object named "${id}"`);
     return this.stopped ?? this.#removal ?? failures.refusal(this.#key, Date.now());
   }
 
@@ -307,7 +309,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
   }
 
   #recordRemoval(): RaftLiteError {
-    const why = "was removed from its cluster: take it out of RAFT_NODES. A new node needs a new name";
+    const why = "was removed from its cluster: remove it from RAFT_NODES. A new node needs a new name";
     this.#removal = this.#unavailable(NOT_A_MEMBER, why);
     this.forgetFailures();
     this.#alarm.setProgramTime(null);

@@ -1,5 +1,5 @@
 import type { ListedPeer } from "../../shared/node/node-options.ts";
-import { DURABLE_OBJECT_BASE } from "../../shared/node/peers/discovery/durable-object-addresses.ts";
+import { DURABLE_OBJECT_BASE } from "../../shared/protocol/durable-object-base.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
 import type { Config } from "../config/config.ts";
 

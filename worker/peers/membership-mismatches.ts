@@ -27,18 +27,15 @@ export function membershipMismatches(
     if (id === null || nodes.some((node) => node.id === id)) return [];
     const entry = `${id}=${addresses.nodeIdAt(address) === null ? address : "do"}`;
     const message =
-      `RAFT_NODES does not name node ${id}, which is a member, at ${address}: it stays one, name it again ` +
-      `with ${entry}`;
+      `RAFT_NODES omits node ${id} at ${address}, which is still a member: add it back ` + `with ${entry}`;
     return [{ id, address, message }];
   });
   const names = ids.sort().join(", ");
   const surplus = nodes.flatMap(({ id, url }): Disagreement[] => {
     if (ids.includes(id)) return [];
     const how =
-      url === null
-        ? "it joins by itself, unless it was removed"
-        : "it takes no part until it is started with --join";
-    const message = `RAFT_NODES names node ${id}, which is no member: ${how}; the members are ${names}`;
+      url === null ? "it will join automatically, unless it was removed" : "start it with --join to add it";
+    const message = `RAFT_NODES lists node ${id}, which is not a member: ${how}; the members are ${names}`;
     return [{ id, address: url, message }];
   });
   return [...missing, ...surplus];

@@ -31,7 +31,8 @@ export class PeerBackoff {
   /** Calls `send`, unless the peer is in its backoff. In that case rejects with the TransportError `refused`. */
   async send<Result>(id: string, send: () => Promise<Result>): Promise<Result> {
     const paused = this.#refusalWithin(id);
-    if (paused !== undefined) throw new TransportError("refused", `${id} is not called: ${paused.reason}`);
+    if (paused !== undefined)
+      throw new TransportError("refused", `RPCs to ${id} are paused: ${paused.reason}`);
     try {
       const result = await send();
       this.#refusals.delete(id);

@@ -74,12 +74,12 @@ export class DurableObjectTransport implements Transport {
       if (this.#stubs.get(id) === stub) this.#stubs.delete(id);
       throw broken(address, error);
     }
-    if (reply === null) throw new TransportError("refused", `${address}: the node does not run`);
+    if (reply === null) throw new TransportError("refused", `${address}: the node is not running`);
     return reply;
   }
 
   async #fetch(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
-    if (typeof body !== "string") throw new TransportError("broken", "only text travels by plain HTTP");
+    if (typeof body !== "string") throw new TransportError("broken", "plain HTTP supports only text RPCs");
     const { secret } = this.#options;
     const headers: Record<string, string> = { "content-type": "application/json", "user-agent": USER_AGENT };
     if (secret !== undefined) headers.authorization = authorization(parseSecrets("secret", secret)[0]);

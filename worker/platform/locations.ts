@@ -76,7 +76,9 @@ export function locationWarning(
         `${location} of ${id} is outside the jurisdiction ${jurisdiction}, which has only ${inside.join(" and ")}`,
       );
     else if (UNSERVED.includes(location))
-      problems.push(`the platform makes no object in ${location}, so ${id} will be in a region nearby`);
+      problems.push(
+        `the platform does not create objects in ${location}, so ${id} will be placed in a nearby region`,
+      );
     const twin = hinted.slice(0, at).find((other) => mayShareRegion(other.location, location));
     if (twin?.location === location) problems.push(`${twin.id} and ${id} are both in ${location}`);
     else if (twin !== undefined)

@@ -18,5 +18,5 @@ export function logFailedRequest(name: string, { kind, reason }: PlatformError):
   loggedAt.delete(reason);
   loggedAt.set(reason, now);
   if (loggedAt.size > MAX_REASONS) loggedAt.delete(loggedAt.keys().next().value!);
-  console.error(`raft-lite: a call to the object ${printable(name)} has failed (${kind}): ${reason}`);
+  console.error(`raft-lite: a call to the object ${printable(name)} failed (${kind}): ${reason}`);
 }

@@ -21,7 +21,7 @@ export interface LogRead {
 
 const JOURNAL = `journalctl --unit ${UNIT} --quiet --no-pager --no-hostname --output short-unix`;
 const ELECTION_LINES =
-  "Started on port|Candidate [(]term|Vote received|Became Leader|Follows [A-Z]|Stepped down|is gone: |hands over|has a cluster yet|code=killed|[]] Stopped$";
+  "Started on port|Candidate [(]term|Vote received|Became Leader|Follows [A-Z]|Stepped down|is gone: |hands over|has a cluster yet|Bootstrapping a new|code=killed|[]] Stopped$";
 const ENTRY_LINES = "[]] (Append log|Apply |Entry committed|Entries in )";
 /** systemd may report a kill once more for each thread. */
 const THREAD_LINES = "Sending signal SIGKILL to process";

@@ -68,6 +68,8 @@ export class LabFindings {
   /** Whether a write's entry itself was seen, in /status or in an RPC. A growing log length alone does not count. */
   hasSeenEntries = false;
   hasSentWrite = false;
+  /** The report has explained an election in full. */
+  hasToldElection = false;
   hasGivenUpWrites = false;
   /** A leader was elected, and followed. */
   hasElected = false;

@@ -6,6 +6,8 @@ import { IDS } from "../harness/harness.ts";
 /** How long to wait for a new leader's output about its election, which may arrive after /status already shows the new role. */
 const LINES_WITHIN_MS = 200;
 
+const BOOTSTRAP =
+  "All nodes had responded and none belonged to a cluster yet, so it requested votes without waiting for its election timeout.";
 /**
  * Reasons why Raft Lite campaigns before its election timeout. Each pair is a fragment of the node's log line and the
  * explanation for the report.
@@ -16,13 +18,12 @@ const EARLY_CAUSES = [
     "It found the old leader's port closed and requested votes without waiting for its election timeout.",
   ],
   ["hands over", "The old leader was shutting down and asked it to take over immediately."],
-  [
-    "No listed node has a cluster yet",
-    "All nodes had responded and none belonged to a cluster yet, so it requested votes without waiting for its election timeout.",
-  ],
+  ["Bootstrapping a new cluster", BOOTSTRAP],
+  // The wording of releases up to 0.11, which `ec2 lab` may find on an instance.
+  ["No listed node has a cluster yet", BOOTSTRAP],
 ] as const;
-const TIMEOUT =
-  "It received no heartbeat within its election timeout, which is randomized so that one node requests votes before the others.";
+const TIMEOUT = "It received no heartbeat within its election timeout";
+const RANDOMIZED = ", which is randomized so that one node requests votes before the others";
 
 /** When the lab first saw this node as the leader. */
 export function electedAt({ observer }: LabCluster, { id, term }: Sample): number {
@@ -31,7 +32,7 @@ export function electedAt({ observer }: LabCluster, { id, term }: Sample): numbe
 
 /** Describes which node won, why, and with which votes. The votes come from its RPCs, or from log lines in the course's format. */
 export async function electionStory(
-  { observer }: LabCluster,
+  { observer, findings }: LabCluster,
   { id, term }: Sample,
   away?: string,
 ): Promise<string> {
@@ -41,20 +42,25 @@ export async function electionStory(
       ? null
       : await observer.until(() => candidacy(observer.journal.printedBy(id), term), LINES_WITHIN_MS);
   const others = IDS.filter((other) => other !== id && other !== away);
-  return electionText({ id, term }, others, lines, granted);
+  const isBrief = findings.hasToldElection;
+  findings.hasToldElection = true;
+  return electionText({ id, term }, others, lines, granted, isBrief);
 }
 
 /**
  * Tells an election from the winner's `candidacy` lines. `others` are the nodes that could vote, and `granted` those whose
- * votes were seen in RPCs.
+ * votes were seen in RPCs. `isBrief` omits what an earlier election has explained.
  */
 export function electionText(
   { id, term }: Pick<Sample, "id" | "term">,
   others: readonly string[],
   lines: readonly string[] | null,
   granted: readonly string[] = [],
+  isBrief = false,
 ): string {
-  const why = EARLY_CAUSES.find(([words]) => lines?.some((line) => line.includes(words)))?.[1] ?? TIMEOUT;
+  const why =
+    EARLY_CAUSES.find(([words]) => lines?.some((line) => line.includes(words)))?.[1] ??
+    `${TIMEOUT}${isBrief ? "" : RANDOMIZED}.`;
   const voters =
     others.length === 1
       ? others
@@ -65,7 +71,7 @@ export function electionText(
   const votes =
     voters.length === 0
       ? `It needed a vote from ${others.join(" or ")} in addition to its own; the lab could not see which node voted for it.`
-      : `It got ${voters.length === 1 ? "a vote" : "votes"} from ${voters.join(" and ")} and voted for itself, giving it a majority of the ${IDS.length} nodes.`;
+      : `It got ${voters.length === 1 ? "a vote" : "votes"} from ${voters.join(" and ")} and voted for itself${isBrief ? "" : `, giving it a majority of the ${IDS.length} nodes`}.`;
   return `${id} won the election${inTerm(term)}. ${why} ${votes}`;
 }
 

@@ -43,6 +43,7 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
     // Accept the program's options only before the subcommand. Otherwise -V would match any later argument, such as the
     // value -Verbose.
     .enablePositionalOptions()
+    .commandsGroup("Help:")
     .helpCommand(true);
   const typed = commandLine([]);
   for (const command of commands) program.addCommand(command);
@@ -123,7 +124,13 @@ function withAdvice(text: string, line: TypedLine, program: string): string {
 
 /** Prefixes commander's error with this program's name, and escapes control characters, because the message quotes user input. */
 function errorText(text: string): string {
-  const lines = text.replace(/^error: /, "raft-lite: ").split("\n");
+  const lines = text
+    .replace(/^error: /, "raft-lite: ")
+    .replace(
+      /command-argument value ('.*') is invalid for argument '(\w+)'\. Allowed choices are/s,
+      "unknown $2 $1; use one of",
+    )
+    .split("\n");
   return lines.map(printable).join("\n");
 }
 

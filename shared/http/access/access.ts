@@ -32,7 +32,7 @@ export class Access {
   }
 
   checkAll(): void {
-    if (!this.rights.hasAll) this.refuse('use this route, which needs the right "all"');
+    if (!this.rights.hasAll) this.refuse('use this route, which requires the "all" permission');
   }
 
   /** The owner name to store with each session that the caller creates. */

@@ -57,12 +57,11 @@ export function guards(options: AuthOptions): Guards {
 }
 
 /** A hint added to the error for a missing or wrong secret. The rejected node logs the response, so its operator sees the hint. */
-const SECRET_HINT = ": give every node the same one, by --secret-file or RAFT_SECRET";
+const SECRET_HINT = ": give every node the same secret, with --secret-file or RAFT_SECRET";
 
-const NOT_WITHOUT_SECRET =
-  "the nodes' routes are closed here: they open to those who know RAFT_SECRET, once it is set";
+const NOT_WITHOUT_SECRET = "peer routes are disabled: set RAFT_SECRET to enable them";
 const NOT_HERE =
-  "the nodes' routes are closed here: this port is for clients; list this node in --peers or --join by the port that its --port names";
+  "peer routes are not served on the client port: in --peers and --join, use this node's --port";
 
 function closed(message: string): Guard {
   return () => {
@@ -95,7 +94,7 @@ function guard(
   return (request) => {
     const shown = shownBy(request);
     if (shown === undefined) {
-      const message = `this route needs ${what}, sent as "authorization: Bearer …"${hint}`;
+      const message = `this route requires ${what}: send it as "authorization: Bearer …"${hint}`;
       throw httpError(401, "unauthorized", message);
     }
     // All credentials are compared, so that timing does not reveal which one nearly matched.
@@ -103,7 +102,8 @@ function guard(
     for (const present of accepted) {
       for (const { secret, access } of present()) if (equalInConstantTime(shown, secret)) found = access;
     }
-    if (found === undefined) throw httpError(401, "unauthorized", `this is not ${what} of this node${hint}`);
+    if (found === undefined)
+      throw httpError(401, "unauthorized", `invalid credentials: this route requires ${what}${hint}`);
     return found;
   };
 }

@@ -38,7 +38,7 @@ export function rightRules(
 ): Readonly<Record<Right, RightRule>> {
   const peer: Guard = (request) => {
     if (isMarked(request.headers)) {
-      throw httpError(403, "raft-routes-closed", "the nodes' routes are closed to browsers");
+      throw httpError(403, "raft-routes-closed", "peer routes do not accept requests from browsers");
     }
     checkPeer?.(request);
     return raft(request);
@@ -52,7 +52,8 @@ export function rightRules(
     "create-sessions": {
       ...token,
       authorize(access) {
-        if (access.rights.write.length === 0) access.refuse("make sessions, since it may write no key");
+        if (access.rights.write.length === 0)
+          access.refuse("create sessions, because it has no write permission");
       },
     },
     "read-all": { ...token, authorize: (access) => access.check("read", "") },

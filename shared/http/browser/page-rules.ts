@@ -118,15 +118,15 @@ function siteOf(headers: HttpRequest["headers"]): string | null {
 
 function siteMessage(site: string | null, { settingText = flagText }: PageRules): string {
   if (site === null) {
-    return `a page of another site may not ask this node; ${settingText("allow-origin", "ORIGIN")} allows it, with the page's own origin`;
+    return `cross-origin requests are not allowed; to allow a page's origin, use ${settingText("allow-origin", "ORIGIN")}`;
   }
-  return `a page of ${site} may not ask this node; ${settingText("allow-origin", site)} allows it`;
+  return `requests from the origin ${site} are not allowed; to allow them, use ${settingText("allow-origin", site)}`;
 }
 
 function hostMessage(host: URL | null, { settingText = flagText }: PageRules): string {
   const name = host !== null && /^[a-z0-9._-]{1,255}$/.test(host.hostname) ? host.hostname : null;
   const allowed = settingText("host-name", name ?? "NAME");
-  return `a browser asked for this node under ${name ?? "a name"}, which is none of its names; if it is one, ${allowed} allows it`;
+  return `the host name ${name ?? "in the request"} is not allowed; to allow it, use ${allowed}`;
 }
 
 function refused(rules: PageRules, headers: HttpRequest["headers"], message: string): RaftLiteError {

@@ -87,7 +87,7 @@ export class SlowDisk {
     // A Durable Object gets no advice: it has no command-line flags, and the platform provides its disk.
     return options.isDurableObject
       ? fact
-      : `${fact}; use a faster disk, or raise --election-timeout at all nodes`;
+      : `${fact}; use a faster disk, or raise --election-timeout on all nodes`;
   }
 }
 

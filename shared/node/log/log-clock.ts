@@ -48,8 +48,8 @@ export function clockWarning(logTime: number, wallTime: number): string | null {
   const aheadMs = logTime - wallTime;
   if (aheadMs <= TOLERATED_MS) return null;
   return (
-    `the log's time is ${durationText(aheadMs)} ahead of this node's clock: this clock is behind, or a leader's was ahead. ` +
-    "Commands get the log's time, which runs at half speed until the leader's clock has caught up"
+    `the log's time is ${durationText(aheadMs)} ahead of this node's clock: either this clock is behind, or a leader's clock was ahead. ` +
+    "Commands are timestamped with the log's time, which advances at half speed until the leader's clock catches up"
   );
 }
 

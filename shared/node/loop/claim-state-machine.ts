@@ -56,7 +56,7 @@ function takeOver(earlier: ClaimContext, { options, log }: ClaimContext): void {
 }
 
 function refuseOrWarn(stateMachine: StateMachine, why: string, cause?: unknown): void {
-  const message = `The state machine ${why}: make a new one for each start of a node`;
+  const message = `The state machine ${why}: create a new instance each time you start a node`;
   if (isBuiltIn(stateMachine) || runnerOf(stateMachine) !== undefined)
     throw new RaftLiteError("bad-state-machine", message, { cause });
   warn(

@@ -8,9 +8,14 @@ import type { CampaignCause, LogIndex, NodeId, RaftTrace, Term } from "../../raf
 export type NodeTrace =
   /**
    * The node accepts requests. `port` is null if the node does not listen on a port. `clientPort` is set if clients use a
-   * separate port.
+   * separate port. `stored` is set if a Durable Object's node had state.
    */
-  | { readonly type: "started"; readonly port: number | null; readonly clientPort?: number }
+  | {
+      readonly type: "started";
+      readonly port: number | null;
+      readonly clientPort?: number;
+      readonly stored?: { readonly term: Term; readonly leader: NodeId | null };
+    }
   /**
    * Follows `started` if the data directory contains existing state. `entries` counts client commands, as /status does. A
    * Durable Object does not report it, because it restarts after every eviction.

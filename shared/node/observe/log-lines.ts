@@ -1,7 +1,7 @@
 import { printable } from "../../text/printable.ts";
 import type { EntryCounts } from "./entry-rate.ts";
 import { EntryRate } from "./entry-rate.ts";
-import type { EntryStep, NodeEvent } from "./events.ts";
+import type { AwaitedPeer, EntryStep, NodeEvent } from "./events.ts";
 import { LateWakes } from "./late-wakes.ts";
 import { isDetail, logText, shorten } from "./log-text.ts";
 import { RefusalFilter } from "./refusal-filter.ts";
@@ -20,6 +20,9 @@ export interface LogLinesOptions {
   readonly write: (line: string) => void;
 }
 
+/** A node without a majority names its unreachable peers this often. */
+const REPEAT_WITHIN_MS = 10_000;
+
 const STEPS = {
   "entry-appended": "appended",
   "entry-committed": "committed",
@@ -36,6 +39,8 @@ export class LogLines {
   /** The role and the ordinal that the next summary line shows besides its counts. */
   #leading = false;
   #ordinal = -1;
+  /** The last "Waiting for a majority" event. */
+  #awaited: { readonly now: number; readonly peers: readonly AwaitedPeer[] } | null = null;
 
   constructor(options: LogLinesOptions) {
     this.#options = options;
@@ -55,8 +60,21 @@ export class LogLines {
 
   #admit({ now, trace }: NodeEvent): boolean {
     if ("ordinal" in trace && !this.#rate.admit(STEPS[trace.type], now)) return false;
+    if (trace.type === "no-majority") this.#awaited = { now, peers: trace.peers };
+    if (trace.type === "peer-unreached") return !this.#repeatsAwaited(trace, now);
     if (trace.type === "late-wake") return this.#lateWakes.admit(trace.lateMs, now);
     return trace.type === "refused" ? this.#refusals.admit(trace, now) : !isDetail(trace);
+  }
+
+  /** Whether a text line has just named this problem. JSON keeps both events. */
+  #repeatsAwaited({ address, problem }: Omit<AwaitedPeer, "id">, now: number): boolean {
+    if (
+      this.#options.format === "json" ||
+      this.#awaited === null ||
+      now - this.#awaited.now > REPEAT_WITHIN_MS
+    )
+      return false;
+    return this.#awaited.peers.some((peer) => peer.address === address && peer.problem === problem);
   }
 
   /** An `EntryCounter`: counts commands when there are too many to show. */
@@ -73,7 +91,7 @@ export class LogLines {
     this.#sumUpEntries(now, force);
     const late = this.#lateWakes.summary(now, force);
     if (late === null) return;
-    const text = `Late wake-ups in ${Math.round(late.elapsedMs / 1000)} s: ${late.count} more, up to ${late.maxLateMs} ms late`;
+    const text = `Timers were late ${late.count} more times in ${Math.round(late.elapsedMs / 1000)} s, by up to ${late.maxLateMs} ms`;
     this.#write(`[Node ${this.#options.id}] ${text}`, () => ({ event: "late-wakes", ...late }));
   }
 

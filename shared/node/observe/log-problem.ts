@@ -6,19 +6,19 @@ import type { NodeId } from "../../raft/types.ts";
  */
 export function contradictionText(leader: NodeId): string {
   return (
-    `The log of leader ${leader} contradicts entries that are committed here: other nodes have lost data. ` +
-    `This node takes nothing from ${leader} and keeps its own data`
+    `The log of leader ${leader} contradicts entries that this node has committed, so other nodes have lost data. ` +
+    `This node ignores ${leader} and keeps its own data`
   );
 }
 
 /** Returns the message for a node whose program is too old. `problem` says why it cannot apply the committed entries. */
 export function oldProgramText(problem: string): string {
   return (
-    `This node's program is older than that of other members: ${problem}. ` +
-    "The node serves no client until it is started with theirs"
+    `This node runs an older program than other members: ${problem}. ` +
+    "It will not serve clients until you upgrade it"
   );
 }
 
 export function lostEntriesText(follower: NodeId): string {
-  return `Node ${follower} has lost entries that it had acknowledged: it does not count any more`;
+  return `Node ${follower} has lost entries that it had acknowledged, and no longer counts toward a majority`;
 }

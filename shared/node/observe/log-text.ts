@@ -1,3 +1,4 @@
+import { isDurableObjectAddress } from "../../protocol/durable-object-base.ts";
 import type { StepDownCause } from "../../raft/types.ts";
 import { plural } from "../../text/plural.ts";
 import { printable } from "../../text/printable.ts";
@@ -29,10 +30,10 @@ export function isDetail(trace: LoggedTrace): boolean {
 const MAX_COMMAND_LENGTH = 1000;
 
 const STEP_DOWN_CAUSES: Readonly<Record<StepDownCause, string>> = {
-  "higher-term": "a higher term was seen",
-  "no-quorum": "no majority answers",
-  "storage-stalled": "the disk does not answer",
-  removed: "it was removed",
+  "higher-term": "saw a higher term",
+  "no-quorum": "lost contact with the majority",
+  "storage-stalled": "disk sync stalled",
+  removed: "removed from the cluster",
 };
 
 /**
@@ -48,10 +49,12 @@ function rawText(id: string, trace: LoggedTrace): string {
   const leader = `[Leader ${id}]`;
   switch (trace.type) {
     case "started":
-      return `${node} Started${portsText(trace)}`;
+      return `${node} Started${portsText(trace)}${storedText(trace)}`;
     case "resumed": {
       const state = `term ${trace.term}, ${plural(trace.entries, "entry", "entries")}`;
-      return `${node} Resumes from ${trace.directory} (${state})${trace.advice ? `. ${trace.advice}` : ""}`;
+      // The JSON field `advice` keeps its released spelling.
+      const advice = trace.advice ? `. ${trace.advice.replace("CTRL+C", "Ctrl+C")}` : "";
+      return `${node} Resumes from ${trace.directory} (${state})${advice}`;
     }
     case "stopping":
       return `${node} Stopping`;
@@ -64,14 +67,14 @@ function rawText(id: string, trace: LoggedTrace): string {
     case "candidacy-cause":
       return `${node} ${candidacyCause(trace)}`;
     case "pre-candidate":
-      return `${node} Asks whether an election would succeed (term ${trace.term}, ${trace.cause})`;
+      return `${node} Starting a pre-vote (term ${trace.term}, ${trace.cause})`;
     case "vote-received":
-      if (trace.preVote) return `${node} ${trace.from} would vote for it (term ${trace.term})`;
+      if (trace.preVote) return `${node} Pre-vote received from ${trace.from} (term ${trace.term})`;
       return `${node} Vote received from ${trace.from}`;
     case "vote-granted":
-      return `${node} ${trace.preVote ? "Would vote" : "Votes"} for ${trace.to} (term ${trace.term})`;
+      return `${node} ${trace.preVote ? "Granted a pre-vote to" : "Voted for"} ${trace.to} (term ${trace.term})`;
     case "vote-refused":
-      return `${node} ${trace.preVote ? "Would not vote" : "Does not vote"} for ${trace.to} (term ${trace.term}, ${trace.reason})`;
+      return `${node} ${trace.preVote ? "Denied a pre-vote" : "Denied a vote"} to ${trace.to} (term ${trace.term}, ${trace.reason})`;
     case "leader":
       return `${node} Became Leader (term ${trace.term})`;
     case "follows":
@@ -85,62 +88,62 @@ function rawText(id: string, trace: LoggedTrace): string {
     case "committed-contradicted":
       return `${node} ${contradictionText(trace.leader)} (term ${trace.term})`;
     case "transfer-started":
-      return `${leader} Hands over to ${trace.to}`;
+      return `${leader} Transferring leadership to ${trace.to}`;
     case "transfer-aborted":
-      return `${leader} Gave up handing over to ${trace.to}`;
+      return `${leader} Aborted the leadership transfer to ${trace.to}`;
     case "peer-lost":
-      return `${node} Lost its leader ${trace.peer}`;
+      return `${node} Lost the connection to leader ${trace.peer}`;
     case "late-wake":
-      return `${node} Woke up ${Math.round(trace.lateMs)} ms late`;
+      return `${node} Timer fired ${Math.round(trace.lateMs)} ms late`;
     case "quiet":
-      return `${node} Quiet until it is needed (term ${trace.term})`;
+      return `${node} Idle: quiescing until the next request (term ${trace.term})`;
     case "gave-up":
-      return `${node} No leader was found: quiet until it is needed (term ${trace.term})`;
+      return `${node} No leader found: quiescing until the next request (term ${trace.term})`;
     case "awake":
-      return `${node} Awake (term ${trace.term})`;
+      return `${node} Active again (term ${trace.term})`;
     case "truncated":
-      return `${node} Dropped uncommitted entries that conflict (Raft index ${trace.from} to ${trace.last})`;
+      return `${node} Dropped uncommitted entries that conflict with the leader's log (Raft index ${trace.from} to ${trace.last})`;
     case "configuration": {
       const names = trace.configuration.slots.map((slot) => slot.id ?? `(${slot.address})`);
       return `${node} Members ${names.join(" ")} (Raft index ${trace.index})`;
     }
     case "appended":
-      return `${node} Log has Raft index ${trace.first} to ${trace.last} (term ${trace.term})`;
+      return `${node} Appended Raft index ${trace.first} to ${trace.last} (term ${trace.term})`;
     case "committed":
-      return `${node} Commit reaches Raft index ${trace.index}`;
+      return `${node} Committed up to Raft index ${trace.index}`;
     case "entry-appended": {
-      const cmd = shorten(trace.cmd);
+      const cmd = commandText(trace);
       if (trace.leader) return `${leader} Append log entry ${cmd}`;
       return `${node} Append log ${JSON.stringify({ term: trace.term, cmd })}`;
     }
     case "entry-committed":
       return `${trace.leader ? leader : node} Entry committed (index=${trace.ordinal})`;
     case "entry-applied":
-      return `${node} Apply → ${shorten(trace.cmd)}`;
+      return `${node} Apply → ${commandText(trace)}`;
     case "program-failed":
       return `${node} ${trace.what} failed: ${trace.error.replaceAll(/\s*\n\s*/g, " ")}`;
     case "state-not-stored":
-      return `${node} The state cannot be stored, so the log is kept and applied again at every start: ${trace.reason}`;
+      return `${node} Cannot store the state, so the whole log is kept and replayed at every start: ${trace.reason}`;
     case "tables-not-copied":
-      return `${node} The state's tables cannot be copied, so the log is not shortened and there is no snapshot or backup: ${trace.reason}`;
+      return `${node} Cannot copy the state's tables, so log compaction, snapshots and backups are disabled: ${trace.reason}`;
     case "program-too-old":
       return `${node} ${oldProgramText(trace.problem)}`;
     case "joining":
-      return `${node} Joins the cluster${trace.lag === null ? "" : `: ${trace.lag} entries are missing`}`;
+      return `${node} Joining the cluster${trace.lag === null ? "" : `: ${trace.lag} entries behind`}`;
     case "joined":
-      return `${node} Has joined the cluster as a ${trace.role}`;
+      return `${node} Joined the cluster as a ${trace.role}`;
     case "snapshot-begun":
-      return `${node} Reads a snapshot from ${trace.from}, which no longer has entry ${trace.after + 1}`;
+      return `${node} Receiving a snapshot from ${trace.from}, which has compacted entry ${trace.after + 1}`;
     case "snapshot-not-sent":
       return `${node} Cannot send a snapshot to ${trace.to}: ${trace.problem}`;
     case "snapshot-failed":
-      return `${node} Begins the snapshot anew: ${trace.problem}`;
+      return `${node} Restarting the snapshot transfer: ${trace.problem}`;
     case "snapshot-taken":
-      return `${node} Took in the snapshot, up to entry ${trace.index}`;
+      return `${node} Installed a snapshot up to entry ${trace.index}`;
     case "peer-unreached":
-      return `${node} Cannot reach ${trace.peer ?? "a peer"}: ${trace.address} ${trace.problem}`;
+      return `${node} Cannot reach ${trace.peer ?? "a peer"}: ${isDurableObjectAddress(trace.address) ? "it" : trace.address} ${trace.problem}`;
     case "peer-reached":
-      return `${node} Reached ${trace.peer ?? "a peer"} again at ${trace.address}`;
+      return `${node} Reconnected to ${peerAt(trace.peer, trace.address)}`;
     case "no-majority":
       return `${node} Waiting for a majority: ${awaitedText(trace.peers)}`;
     case "disk":
@@ -150,6 +153,10 @@ function rawText(id: string, trace: LoggedTrace): string {
     case "refused":
       return `${node} ${trace.message}`;
   }
+}
+
+function commandText(trace: { readonly cmd: string; readonly summary?: string | null }): string {
+  return shorten(trace.summary ?? trace.cmd);
 }
 
 /** Truncates a command's text for a log line. */
@@ -167,9 +174,9 @@ function candidacyCause({ cause, leader }: Extract<LoggedTrace, { type: "candida
     case "transfer":
       return `${name} hands over`;
     case "wake":
-      return "No leader was found after the quiet time";
+      return "No active leader: starting an election without waiting for the timeout";
     case "founding":
-      return "No listed node has a cluster yet: the wait for a leader is cut short";
+      return "Bootstrapping a new cluster";
   }
 }
 
@@ -177,7 +184,14 @@ function diskText({ isFull, used, quota, free }: Extract<LoggedTrace, { type: "d
   const sizes = `${sizeText(used)} of ${sizeText(quota)} used, ${sizeText(free)} free`;
   return isFull
     ? `The disk is nearly full (${sizes}): new values are refused`
-    : `The disk has room for new values again (${sizes})`;
+    : `Disk space is available again (${sizes}): new values are accepted`;
+}
+
+/** A Durable Object starts whenever the platform loads it, which does not mean that it had crashed. */
+function storedText({ stored }: Extract<LoggedTrace, { readonly type: "started" }>): string {
+  if (stored === undefined) return "";
+  const leader = stored.leader === null ? "" : `, leader ${stored.leader}`;
+  return ` from storage, after an idle period or a restart (term ${stored.term}${leader})`;
 }
 
 function portsText({ port, clientPort }: Extract<LoggedTrace, { readonly type: "started" }>): string {
@@ -187,5 +201,10 @@ function portsText({ port, clientPort }: Extract<LoggedTrace, { readonly type: "
 
 /** Lists the peers with their problems, as in `B at http://… refuses connections, C at http://… does not answer`. */
 export function awaitedText(peers: readonly AwaitedPeer[]): string {
-  return peers.map(({ id, address, problem }) => `${id ?? "a peer"} at ${address} ${problem}`).join(", ");
+  return peers.map(({ id, address, problem }) => `${peerAt(id, address)} ${problem}`).join(", ");
+}
+
+/** Omits a Durable Object's placeholder address, which nobody can open. */
+function peerAt(id: string | null, address: string): string {
+  return `${id ?? "a peer"}${isDurableObjectAddress(address) ? "" : ` at ${address}`}`;
 }

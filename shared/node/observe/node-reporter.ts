@@ -127,6 +127,12 @@ abstract class EntryEvent {
     const { schema, bytes } = this.#entry.data;
     return this.#stateMachine.describe(schema, bytes);
   }
+
+  /** Replaces `cmd` in a log line's text. JSON has only `cmd`. */
+  get summary(): string | null {
+    const { schema, bytes } = this.#entry.data;
+    return this.#stateMachine.summarize?.(schema, bytes) ?? null;
+  }
 }
 
 class EntryAppended extends EntryEvent {

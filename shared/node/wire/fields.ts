@@ -34,7 +34,7 @@ export class MessageFields {
   /** A whole number from 0 to 2^53 - 1: indexes, terms, counts, milliseconds. */
   count(name: string): number {
     const value = this.#values[name];
-    if (!isCount(value)) throw this.#wrong(name, "a whole number from 0");
+    if (!isCount(value)) throw this.#wrong(name, "a non-negative integer");
     return value;
   }
 
@@ -66,7 +66,7 @@ export class MessageFields {
   name(name: string): string {
     const text = this.text(name);
     if (text.length > MAX_NAME_LENGTH)
-      throw this.#wrong(name, `text of at most ${MAX_NAME_LENGTH} characters`);
+      throw this.#wrong(name, `a string of at most ${MAX_NAME_LENGTH} characters`);
     return text;
   }
 
@@ -90,7 +90,7 @@ export class MessageFields {
 
   texts(name: string): readonly string[] {
     const list = this.list(name);
-    if (!list.every((item) => typeof item === "string")) throw this.#wrong(name, "a list of texts");
+    if (!list.every((item) => typeof item === "string")) throw this.#wrong(name, "an array of strings");
     return list;
   }
 

@@ -54,7 +54,7 @@ function count(name: string, absent?: number | string): MessagePart {
 }
 
 function setTerm(draft: Draft, term: Term): void {
-  if (term > MAX_TERM) throw badMessage(`field "term" is above ${MAX_TERM}`);
+  if (term > MAX_TERM) throw badMessage(`field "term" exceeds ${MAX_TERM}`);
   draft.term = term;
 }
 
@@ -191,15 +191,16 @@ const entries: MessagePart = {
 
 function checkAppendEntries(message: AppendEntries): void {
   const { prevLogIndex, prevLogTerm } = message;
-  if ((prevLogIndex === 0) !== (prevLogTerm === 0)) throw badMessage("only index 0 has term 0");
+  if ((prevLogIndex === 0) !== (prevLogTerm === 0)) throw badMessage("only index 0 can have term 0");
   let before = prevLogTerm;
   for (const entry of message.entries) {
-    if (entry.term < before || entry.term === 0) throw badMessage("terms of entries rise from 1");
+    if (entry.term < before || entry.term === 0)
+      throw badMessage("entry terms must be at least 1, and must not decrease");
     before = entry.term;
   }
-  if (before > message.term) throw badMessage("an entry's term is above the message's");
+  if (before > message.term) throw badMessage("an entry's term exceeds the message's term");
   if (message.heartbeatMs > MAX_HEARTBEAT_MS)
-    throw badMessage(`field "heartbeatMs" is above ${MAX_HEARTBEAT_MS}`);
+    throw badMessage(`field "heartbeatMs" exceeds ${MAX_HEARTBEAT_MS}`);
 }
 
 const bytes: MessagePart = {
@@ -296,7 +297,7 @@ const results = listOf<ForwardResult>(
     if (outcome === "appended") return { sequence, outcome, index: reader.count(), term: reader.count() };
     if (outcome === "applied") return { sequence, outcome };
     // An unknown outcome cannot be skipped in the packed form, because its length is unknown too.
-    if (outcome === undefined) throw badMessage(`result ${sequence} has an outcome that is not known here`);
+    if (outcome === undefined) throw badMessage(`result ${sequence} has an unknown outcome`);
     return { sequence, outcome, reason: reader.text() };
   },
 );

@@ -130,7 +130,7 @@ export class PackedReader {
   count(): number {
     const value = this.#view.getFloat64(this.#take(8), true);
     if (!Number.isSafeInteger(value) || value < 0)
-      throw badMessage("a packed number is not a whole one from 0");
+      throw badMessage("a packed number is not a non-negative integer");
     return value;
   }
 
@@ -168,7 +168,7 @@ export class PackedReader {
 
   #take(length: number): number {
     const at = this.#at;
-    if (length > this.#end - at) throw badMessage("a packed message is cut off");
+    if (length > this.#end - at) throw badMessage("a packed message is truncated");
     this.#at = at + length;
     return at;
   }
@@ -179,6 +179,6 @@ export function decodeUtf8(bytes: Uint8Array): string {
   try {
     return strictUtf8.decode(bytes);
   } catch {
-    throw badMessage("a packed text is not UTF-8");
+    throw badMessage("a packed string is not valid UTF-8");
   }
 }

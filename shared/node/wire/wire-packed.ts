@@ -116,7 +116,7 @@ function unpack(
   known: KnownHeads | undefined,
 ): Introduction & { readonly messages: readonly NodeMessage[] } {
   const reader = new PackedReader(bytes);
-  if (reader.byte() !== MAGIC) throw badMessage("the body is not a packed exchange");
+  if (reader.byte() !== MAGIC) throw badMessage("the body is not a packed RPC");
   const packedHead = reader.sized();
   let head = known?.find(packedHead);
   if (head === undefined) {

@@ -56,7 +56,7 @@ export interface AppliedEdits {
  */
 const MEASURED_BYTES_PER_WORK = 2;
 
-const FITS = "a change fits the state that it is applied to";
+const FITS = "a change matches the state it is applied to";
 
 export function writePrimitive(value: unknown): WrittenItem {
   if (value === undefined) return {};

@@ -73,7 +73,7 @@ export class LegacyState {
       const machine = this.#replica;
       if (machine !== undefined) return use(machine);
       this.problem =
-        "This data was written with defineStateMachine, and is not converted yet: give defineObject that definition as `legacy`";
+        "This data was written with defineStateMachine and has not been converted yet: pass that definition to defineObject as `legacy`";
     } catch (error) {
       this.problem = `The definition in \`legacy\` cannot read ${what} (${messageOf(error)}): it must be the one that wrote this data`;
     }

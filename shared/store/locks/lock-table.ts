@@ -55,7 +55,7 @@ export class LockTable {
       yield;
     }
     if (String(this.#sum) !== this.#written.get(SUM)?.[1])
-      throw damaged("key_locks", "all rows", "some are missing, or older than they should be");
+      throw damaged("key_locks", "all rows", "some rows are missing or out of date");
   }
 
   get unwritten(): number {

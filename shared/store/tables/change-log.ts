@@ -64,7 +64,7 @@ export class ChangeLog {
       throw damaged("change_segments", `id=${found + 1}`, "the row is missing");
     }
     if (lastId !== null && found > lastId) {
-      throw damaged("change_segments", `id=${lastId + 1}`, "there should be no such row");
+      throw damaged("change_segments", `id=${lastId + 1}`, "the row should not exist");
     }
     this.#lastId = found;
     this.#firstId = sql.exec<{ id: number }>(FIRST_ID).one().id;
@@ -122,7 +122,7 @@ export class ChangeLog {
     for (let id = segment; id <= this.#lastId; id++) {
       const { first, last, bytes } = this.#read(id);
       if (first < before || last < first) {
-        throw damaged("change_segments", `id=${id}`, "its revisions do not follow those before");
+        throw damaged("change_segments", `id=${id}`, "its revisions are out of sequence");
       }
       before = last;
       yield readSegment(bytes);
@@ -138,7 +138,7 @@ export class ChangeLog {
     const bytes = new Uint8Array(changes);
     const actual = checksumOf(id, first, last, bytes);
     if (actual === checksum) return { first, last, bytes };
-    const problem = `the checksum of its columns is ${actual}, the stored one ${checksum}`;
+    const problem = `checksum mismatch: computed ${actual}, stored ${checksum}`;
     throw damaged("change_segments", `id=${id}`, problem);
   }
 }

@@ -141,7 +141,7 @@ export function readSegment(bytes: Uint8Array): KeyChange[] {
         previousRevision >= 0 &&
         createRevision >= 0 &&
         (extra === null || ASCII.test(extra)),
-      "a change has indexes as revisions, and ASCII as its extra",
+      "a change's revisions are log indexes, and its extra field is ASCII",
       () => `revision ${revision}: previous ${previousRevision}, created ${createRevision}`,
     );
     const state = { revision, version, valueOffset, valueLength, createRevision, flags, extra };

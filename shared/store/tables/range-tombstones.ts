@@ -60,7 +60,7 @@ export class RangeTombstones {
       this.#sql.exec<RangeTombstoneRow>(READ).toArray(),
     );
     if (rows !== null && found.length !== rows) {
-      throw damaged("prefix_deletions", "all rows", `there should be ${rows}, and are ${found.length}`);
+      throw damaged("prefix_deletions", "all rows", `expected ${rows}, found ${found.length}`);
     }
     for (const { id, segment, deletions, checksum } of found) {
       if (rowChecksum(id, segment, deletions) !== checksum) {

@@ -38,6 +38,19 @@ function saved(content: string | Uint8Array): string {
   return file;
 }
 
+test.each(["list", "export"])(
+  "`kv %s` takes its prefix as an argument or as --prefix, but not both",
+  async (verb) => {
+    const expected = await kv(verb, "app/");
+    expect(expected.stdout).toContain("app/a");
+    expect(await kv(verb, "--prefix", "app/")).toEqual(expected);
+    expect(await kv(verb, "app", "--prefix", "app/")).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("only one"),
+    });
+  },
+);
+
 describe("`kv delete`", () => {
   test.each(["delete", "del", "rm", "remove"])(
     "`kv %s KEY` keeps the keys that begin with KEY",

@@ -16,7 +16,5 @@ test("a node with autoJoin logs that it has joined", { tags: "long" }, async ({ 
     autoJoin: true,
     log: (line) => lines.push(line),
   });
-  await expect
-    .poll(() => lines.join("\n"), { timeout: 20_000 })
-    .toContain("Has joined the cluster as a voter");
+  await expect.poll(() => lines.join("\n"), { timeout: 20_000 }).toContain("Joined the cluster as a voter");
 });

@@ -368,7 +368,7 @@ describe("transactions", () => {
         "SAVEPOINT a",
         "PRAGMA synchronous = OFF",
       ]) {
-        expect(() => storage.sql.exec(query)).toThrow("not to be run through this port");
+        expect(() => storage.sql.exec(query)).toThrow("statement not allowed");
       }
       expect(storage.transactionSync(() => 2)).toBe(2);
     }));

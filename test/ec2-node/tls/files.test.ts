@@ -38,7 +38,7 @@ function read(cert: string | Buffer, key: string | Buffer) {
 test.each([
   ["is empty", "", pem.key],
   ["is not PEM", new X509Certificate(pem.cert).raw, pem.key],
-  ["is cut off", pem.cert + ca.cert.slice(0, 200), pem.key],
+  ["is truncated", pem.cert + ca.cert.slice(0, 200), pem.key],
   ["is damaged", pem.cert.replace(/\n.*\n/, "\n"), pem.key],
   ["holds no certificate, but: private key", pem.key, pem.cert],
   ["holds no private key", pem.cert, pem.cert],
@@ -67,7 +67,7 @@ test("renewed TLS files take effect once they match each other, and a near expir
   };
   const next = await issueCertificate(ca, ["a"], 15);
   for (const [file, text, cause] of [
-    [first.files.certFile, next.cert.slice(0, 100), "is cut off"],
+    [first.files.certFile, next.cert.slice(0, 100), "is truncated"],
     [first.files.certFile, next.cert, "does not match"],
     [first.files.caFile, "", "is empty"],
     [first.files.caFile, (await createCa()).cert, "does not match"],
@@ -78,7 +78,7 @@ test("renewed TLS files take effect once they match each other, and a near expir
     expect(tls.identity.pem.cert).toBe(first.pem.cert);
   }
   writeFileSync(first.files.caFile, ca.cert);
-  expect(said()).toEqual([expect.stringContaining("Read the TLS files again")]);
+  expect(said()).toEqual([expect.stringContaining("Reloaded the TLS files")]);
   expect(tls.identity.pem.cert).toBe(next.cert);
   for (let day = 1; day <= 2; day++) {
     vi.setSystemTime(Date.now() + 24 * 3_600_000);

@@ -46,13 +46,13 @@ test("aborted TLS handshakes are logged only if they keep occurring", async ({ s
   for (const second of [4, 6, 30, 31, 32]) await rpcAt(second, hangsUp);
   expect(said).toEqual([]);
   await rpcAt(33, hangsUp);
-  expect(said).toEqual([expect.stringContaining("a caller at 127.0.0.1 failed: it may trust another CA")]);
+  expect(said).toEqual([expect.stringContaining("with 127.0.0.1 failed: it may trust a different CA")]);
 });
 
 test("a handshake that OpenSSL refuses is reported at once", async ({ sandbox }) => {
   const { said, rpcAt } = await listening(sandbox);
   await rpcAt(0, { ca: own.cert, maxVersion: "TLSv1.2", ciphers: "AES128-SHA" });
-  expect(said).toEqual([expect.stringContaining("The TLS handshake with a caller at 127.0.0.1 failed")]);
+  expect(said).toEqual([expect.stringContaining("The TLS handshake with 127.0.0.1 failed")]);
 });
 
 test.runIf(hasTool("curl") && /OpenSSL/.test(String(spawnSync("curl", ["--version"]).stdout)))(
@@ -63,7 +63,7 @@ test.runIf(hasTool("curl") && /OpenSSL/.test(String(spawnSync("curl", ["--versio
     const { files } = await writeSet(sandbox.folder("foreign"), foreign);
     sandbox.run("curl", "curl", ["--noproxy", "*", "--cacert", files.caFile, `https://127.0.0.1:${port}`]);
     await vi.waitFor(
-      () => expect(said).toEqual([expect.stringContaining("a caller at 127.0.0.1 failed")]),
+      () => expect(said).toEqual([expect.stringContaining("handshake with 127.0.0.1 failed")]),
       20_000,
     );
   },

@@ -47,7 +47,7 @@ async function observe(start: (words: string[]) => Running, port: number, name: 
   node.signal("SIGTERM");
   expect((await node.ended()).code, node.transcript()).toBe(0);
   // A busy machine adds lines about late timers.
-  const lines = node.lines.filter((line) => !/Woke up|Late wake-ups/.test(line));
+  const lines = node.lines.filter((line) => !/Timer fired|Timers were late/.test(line));
   return { replies, lines: lines.map((line) => line.replace(/"time":"[^"]+"/, '"time":""')) };
 }
 

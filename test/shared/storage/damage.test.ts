@@ -90,7 +90,7 @@ describe("a corrupt entry", () => {
       const bytes = new Uint8Array(body);
       bytes[bit >> 3]! ^= 1 << (bit & 7);
       storage.sql.exec("UPDATE entries SET body = ? WHERE idx = 4", bytes);
-      expect(() => LogStore.open(storage, A)).toThrow(/table entries, idx=4: the checksum/);
+      expect(() => LogStore.open(storage, A)).toThrow(/table entries, idx=4: checksum mismatch/);
     }
   });
 
@@ -98,14 +98,14 @@ describe("a corrupt entry", () => {
     expectDamage("UPDATE entries SET origin_boot = 0 WHERE idx = 1", /entries, idx=1: origin_boot is set/);
     expectDamage(
       "UPDATE entries SET origin_node = '', origin_boot = 0, origin_sequence = 0, origin_floor = 0 WHERE idx = 1",
-      /entries, idx=1: the checksum/,
+      /entries, idx=1: checksum mismatch/,
     );
   });
 
   it("opening the log detects a corrupt configuration entry", () => {
     expectDamage(
       "UPDATE entries SET body = CAST('{}' AS BLOB) WHERE idx = 2",
-      /entries, idx=2: the checksum/,
+      /entries, idx=2: checksum mismatch/,
     );
   });
 });
@@ -122,12 +122,12 @@ describe("a corrupt log", () => {
     [
       "a row moved to the front",
       "UPDATE entries SET idx = -4 WHERE idx = 3",
-      /entries, idx=-4: the checksum/,
+      /entries, idx=-4: checksum mismatch/,
     ],
     [
       "two rows exchanged",
       "UPDATE entries SET idx = -3 WHERE idx = 3; UPDATE entries SET idx = 3 WHERE idx = 4; UPDATE entries SET idx = 4 WHERE idx = -3",
-      /entries, idx=3: the checksum/,
+      /entries, idx=3: checksum mismatch/,
     ],
     [
       "applied entries lost",
@@ -179,7 +179,7 @@ describe("corrupt metadata tables", () => {
     ["UPDATE meta SET value = 1 WHERE key = 'applied'", /meta, key=applied: its value does not match/],
     ["DELETE FROM meta WHERE key = 'applied'", /meta, key=applied: the row is missing/],
     ["DELETE FROM meta", /meta, key=schemaVersion: the row is missing/],
-    ["DROP TABLE hard_state", /meta, all rows: of three tables only/],
+    ["DROP TABLE hard_state", /meta, all rows: only meta, entries of the three tables/],
   ])("opening the log reports corrupt metadata and changes nothing: %s", (query, message) =>
     expectDamage(query, message),
   );
@@ -191,7 +191,7 @@ describe("corrupt metadata tables", () => {
     const row = young.sql.exec<{ checksum: number }>("SELECT checksum FROM hard_state").one();
     storage.sql.exec("UPDATE hard_state SET term = 0, voted_for = NULL, checksum = ?", row.checksum);
     expect(() => LogStore.open(storage, A)).toThrow(
-      /hard_state, id=1: its term 0 is below the log's last, 2/,
+      /hard_state, id=1: its term 0 is lower than the log's last term, 2/,
     );
   });
 });
@@ -243,7 +243,7 @@ describe("corruption at run time", () => {
       await file.close();
 
       const again = openNodeStorage(directory);
-      expect(() => LogStore.open(again, A)).toThrow(/table entries, idx=\d: the checksum/);
+      expect(() => LogStore.open(again, A)).toThrow(/table entries, idx=\d: checksum mismatch/);
       await again.close();
     }));
 });

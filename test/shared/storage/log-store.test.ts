@@ -219,19 +219,22 @@ describe("LogStore.append", () => {
     append(at, command(1, 5));
     expectRefused(() => append(at, command(3, 5)), "the log has no gaps");
     expectRefused(() => append(at, command(0, 5)), "the log has no gaps");
-    expectRefused(() => append(at, command(2, 4)), "terms and indexes rise");
+    expectRefused(() => append(at, command(2, 4)), "terms and indexes increase");
     expectRefused(() => append(at, command(2, 10)), "a term is stored before its entries");
     const broken = command(2, 5);
-    expectRefused(() => append(at, { ...broken, data: { ...broken.data, time: 0.5 } }), "whole numbers");
+    expectRefused(
+      () => append(at, { ...broken, data: { ...broken.data, time: 0.5 } }),
+      "entry fields are integers",
+    );
     const skipping = openA();
-    expectRefused(() => append(skipping, command(1, 1), command(3, 1)), "terms and indexes rise");
+    expectRefused(() => append(skipping, command(1, 1), command(3, 1)), "terms and indexes increase");
   });
 
   it("`append` refuses to overwrite an applied entry", () => {
     const at = openA();
     append(at, command(1, 1), command(2, 1), command(3, 1));
     at.storage.transactionSync(() => at.log.saveApplied(2));
-    expectRefused(() => append(at, command(2, 3)), "what has been applied never changes");
+    expectRefused(() => append(at, command(2, 3)), "applied entries never change");
     append(at, command(3, 3));
     expect(reopen(at.storage).log.termAt(3)).toBe(3);
   });
@@ -255,9 +258,9 @@ describe("LogStore reads", () => {
     expect(lengths(89)).toEqual([2, 3]);
     expect(lengths(90)).toEqual([2, 3, 4]);
     expect(lengths(1_000_000)).toEqual([2, 3, 4, 5]);
-    expectRefused(() => at.log.read(5, 6, 10), "only entries of the log are read");
-    expectRefused(() => at.log.read(0, 1, 10), "only entries of the log are read");
-    expectRefused(() => at.log.read(3, 2, 10), "only entries of the log are read");
+    expectRefused(() => at.log.read(5, 6, 10), "reads stay within the log");
+    expectRefused(() => at.log.read(0, 1, 10), "reads stay within the log");
+    expectRefused(() => at.log.read(3, 2, 10), "reads stay within the log");
   });
 
   it("`commandsUpTo` returns the newest commands up to an index", () => {
@@ -278,7 +281,7 @@ describe("LogStore reads", () => {
     const at = openA();
     append(at, noop(1, 1), command(2, 1), noop(3, 4), noop(4, 5), command(5, 5));
     expect([0, 1, 2, 3, 4, 5].map((index) => at.log.termAt(index))).toEqual([0, 1, 1, 4, 5, 5]);
-    expectRefused(() => at.log.termAt(6), "only entries of the log have a term");
+    expectRefused(() => at.log.termAt(6), "a term is looked up only within the log");
   });
 });
 
@@ -291,9 +294,9 @@ describe("LogStore invariants", () => {
     save(3, null);
     save(3, "B");
     save(3, "B");
-    expectRefused(() => save(3, "C"), "one vote in a term");
-    expectRefused(() => save(3, null), "one vote in a term");
-    expectRefused(() => save(2, "C"), "the term never falls");
+    expectRefused(() => save(3, "C"), "at most one vote per term");
+    expectRefused(() => save(3, null), "at most one vote per term");
+    expectRefused(() => save(2, "C"), "the term never decreases");
     save(4, "C");
     expect(LogStore.open(storage, A).hardState).toEqual({ term: 4, votedFor: "C" });
   });
@@ -303,8 +306,8 @@ describe("LogStore invariants", () => {
     append(at, command(1, 1), command(2, 1));
     const save = (index: number) => at.storage.transactionSync(() => at.log.saveApplied(index));
     save(1);
-    expectRefused(() => save(0), "the applied index rises");
-    expectRefused(() => save(3), "the applied index rises");
+    expectRefused(() => save(0), "the applied index increases");
+    expectRefused(() => save(3), "the applied index increases");
     save(2);
     expect(reopen(at.storage).log.applied).toBe(2);
   });

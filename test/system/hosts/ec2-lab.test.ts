@@ -70,7 +70,7 @@ describe.skipIf(whyNoHosts() !== null)("the lab on EC2", { timeout: LONG_MS }, (
     expect(wasLeader).toBe(true);
     const journal = await inUnit(node, "journalctl", "--unit", "raft-lite", "--output", "cat");
     expect(journal).toContain("status=9/KILL");
-    expect(journal).not.toContain("Hands over");
+    expect(journal).not.toContain("Transferring leadership");
     const other = IDS.find((id) => id !== node);
     expect((await ec2(`stop ${other}`, 1)).stderr).toContain("no majority");
     expect((await ec2("command GET kept")).stdout).toMatch(/^1\n/);

@@ -77,7 +77,7 @@ test.skipIf(whyNoHosts() !== null)(
     await type(manual.script("Replace a lost disk"), 1);
     const replace = `echo $$ > pid; exec ${manual.script("Replace a lost disk")}`;
     const byHand = hosts[1]!.spawn(sandbox, "B by hand", ...typed(replace, 1));
-    await byHand.line(/Has joined the cluster as a voter/);
+    await byHand.line(/Joined the cluster as a voter/);
     await type("kill -INT $(cat pid)", 1);
     expect((await byHand.ended()).code).toBe(0);
     await type(manual.script("Replace a lost disk"), 1);

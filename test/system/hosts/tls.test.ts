@@ -45,7 +45,7 @@ test.skipIf(whyNoHosts() !== null)(
 
     await issue();
     await a.host.outputOf("sh", "-c", FETCH_SECRET_LINE);
-    await until("the renewal", () => a.lines.some((line) => line.includes("Read the TLS files again")));
+    await until("the renewal", () => a.lines.some((line) => line.includes("Reloaded the TLS files")));
   },
   120_000,
 );

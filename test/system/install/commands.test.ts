@@ -45,7 +45,9 @@ test.for([NODE_20, NODE_22, NODE_24, NODE_26])(
     );
     await command.ended(LIMIT_MS);
     expect(command.lines).toEqual([
-      version === NODE_20 ? `raft-lite needs Node 22.12 or newer (found v${version})` : "5",
+      version === NODE_20
+        ? `raft-lite needs Node 22.12 or newer (found v${version}); install Node 24, or add it to this project with: npm install --save-dev --ignore-scripts=false node@24.18.1`
+        : "5",
     ]);
   },
 );

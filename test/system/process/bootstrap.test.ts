@@ -19,8 +19,6 @@ test.concurrent.for(["ABC", "CBA"])(
     const first = cluster.node("A");
     await first.line("[Node A] Became Leader (term 1)");
     const at = first.lines.indexOf("[Node A] Timeout → Candidate (term 1)");
-    expect(first.lines[at - 1]).toBe(
-      "[Node A] No listed node has a cluster yet: the wait for a leader is cut short",
-    );
+    expect(first.lines[at - 1]).toBe("[Node A] Bootstrapping a new cluster");
   },
 );

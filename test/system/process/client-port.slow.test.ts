@@ -102,7 +102,7 @@ test("even with the secret, the peer routes are served only on the peer port", a
     403,
     expect.objectContaining({
       code: "raft-routes-closed",
-      detail: expect.stringMatching(/port is for clients.*--port/),
+      detail: expect.stringMatching(/not served on the client port.*--port/),
     }),
   ]);
 });
@@ -114,7 +114,7 @@ test("a node logs the mistake if its peer list gives a peer's client port instea
   const wrong = sandbox.node({ id: "B", port: b.node.port, words: ["--peers", `A=${a.clients.slice(7)}`] });
   a.node.start();
   wrong.start();
-  await wrong.process.line(/this port is for clients/);
+  await wrong.process.line(/not served on the client port/);
 });
 
 test("an unusable client port gives one line that names the flag, and leaves nothing open", async ({

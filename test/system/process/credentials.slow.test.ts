@@ -30,20 +30,20 @@ test("the secret and a token can be rotated in a running cluster without downtim
 
   write("tokens", `app ${NEW}`);
   write("secret", "first-secret\nsecond-secret-of-the-cluster\n");
-  await allSay("Goes on with what tokens held before");
-  await allSay("Read secret again: two secrets");
+  await allSay("Keeping the previous content of tokens");
+  await allSay("Reloaded secret: two secrets");
   expect(await count(OLD)).toBe("||");
 
   write("tokens", tokens(OLD, NEW));
   write("secret", "second-secret-of-the-cluster\nfirst-secret\n");
-  await allSay("Read tokens again: tokens app, app");
-  await allSay("Read secret again", 2);
+  await allSay("Reloaded tokens: tokens app, app");
+  await allSay("Reloaded secret", 2);
   expect([await count(OLD), await count(NEW)]).toEqual(["|||", "||||"]);
 
   write("tokens", tokens(NEW));
   write("secret", "second-secret-of-the-cluster");
-  await allSay("Read tokens again", 2);
-  await allSay("Read secret again: one secret");
+  await allSay("Reloaded tokens", 2);
+  await allSay("Reloaded secret: one secret");
   expect(await count(NEW)).toBe("|||||");
   for (const token of [OLD, "first-secret"])
     await expect(count(token)).rejects.toMatchObject({ status: 401 });

@@ -30,7 +30,7 @@ test("without a terminal a node rereads its files at SIGHUP, and keeps running",
   writeFileSync(join(sandbox.directory, "token"), "new");
   node.signal("SIGHUP");
   await node.line(REREADS);
-  await node.line(/Read token again/);
+  await node.line(/Reloaded token/);
   expect([await statusWith("old"), await statusWith("new")]).toEqual([401, 404]);
   node.signal("SIGTERM");
   expect(await node.ended()).toEqual({ code: 0, signal: null });

@@ -19,7 +19,7 @@ describe.concurrent("`raft-lite lab`", () => {
     expect(told).toHaveLength(5);
     expect(scenarios[0]!.sentences[0]).toContain("It received no heartbeat within its election timeout,");
     expect(markdown).not.toContain("Figure 2");
-    expect(markdown).not.toContain("No listed node has a cluster yet");
+    expect(markdown).not.toContain("Bootstrapping a new cluster");
     const seen = [...leaders, ...told.map(([, node, term]) => ({ node, term: Number(term) }))];
     for (const { node, term } of seen) expect(clusters[0]!.leaders).toContainEqual({ node, term });
     for (const sentence of scenarios.flatMap(({ sentences }) => sentences)) expect(html).toContain(sentence);

@@ -23,7 +23,7 @@ async function start(sandbox: Sandbox, id: string, ...words: string[]): Promise<
 }
 
 function joined(node: ProcessNode, role = "voter"): Promise<true> {
-  return node.line(`[Node ${node.id}] Has joined the cluster as a ${role}`);
+  return node.line(`[Node ${node.id}] Joined the cluster as a ${role}`);
 }
 
 async function succeeds(running: Running): Promise<string> {
@@ -127,7 +127,7 @@ test("a wiped member prints the command that lets it rejoin under its id", async
   await node.kill();
 
   const back = sandbox.raftLite("the advised line", ["node", ...words]);
-  await back.line(`[Node ${node.id}] Has joined the cluster as a voter`);
+  await back.line(`[Node ${node.id}] Joined the cluster as a voter`);
   expect(back.stdout).not.toContain("wiped");
   await other.kill();
   expect(await node.commandWithRetry("GET x")).toMatchObject({ result: "1" });
@@ -154,7 +154,7 @@ test("under `raft-lite start`, a node whose data was wiped prints a rejoin comma
   await second.line(/Ended: it has lost its data/);
   await sandbox
     .raftLite("the advised line", ["node", ...advised])
-    .line("[Node B] Has joined the cluster as a voter");
+    .line("[Node B] Joined the cluster as a voter");
 });
 
 test("the member list stores a node's peer port, even if the node has a separate client port and host", async ({
@@ -197,5 +197,8 @@ test("--join with another cluster's data directory exits with the reason", async
   const [a, d] = await Promise.all([start(sandbox, "A"), start(sandbox, "D")]);
   await Promise.all([a.commandWithRetry("SET x=a"), d.commandWithRetry("SET x=d")]);
   await d.stop();
-  await fails((await start(sandbox, "D", "--join", a.url)).process, `the node at ${a.url} is of another`);
+  await fails(
+    (await start(sandbox, "D", "--join", a.url)).process,
+    `the node at ${a.url} is in a different cluster`,
+  );
 });

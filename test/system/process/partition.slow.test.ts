@@ -9,7 +9,7 @@ const ASKING = ["--verbose"];
 
 /** Waits until the node has asked for votes without success this many more times. */
 async function failsToGetVotes(node: ProcessNode, times: number): Promise<void> {
-  const asks = () => node.process.count(/Asks whether an election would succeed/);
+  const asks = () => node.process.count(/Starting a pre-vote/);
   const wanted = asks() + times;
   await until(`${node.id} fails to get votes ${times} times`, () => asks() >= wanted);
 }
@@ -70,7 +70,7 @@ test.concurrent("an isolated leader steps down, is replaced in one election, and
   // definite failure.
   const refused = await post(`${old.url}/command?timeout=300ms`, { cmd: "SET x=lost" });
   expect(refused.status).toBe(503);
-  await old.process.line(/^\[Node .\] Stepped down: no majority answers/);
+  await old.process.line(/^\[Node .\] Stepped down: lost contact with the majority/);
   const leader = await until("the majority elects", async () => {
     for (const node of others) if ((await node.status()).state === "Leader") return node;
     return null;

@@ -201,11 +201,11 @@ describe.runIf(canMountImages())("a power cut", () => {
     await until("a part of the snapshot is written", () => statSync(log).size > 1_000_000);
     await cutPower(joiner);
     expect(joiner.lines.filter((line) => line.includes("snapshot"))).toEqual([
-      expect.stringContaining("Reads a"),
+      expect.stringContaining("Receiving a snapshot"),
     ]);
 
     await startSlowly();
-    await joiner.process.line(/Took in the snapshot/);
+    await joiner.process.line(/Installed a snapshot/);
     await cutPower(joiner, leader);
 
     joiner.start();

@@ -45,8 +45,8 @@ test.concurrent("an idle cluster goes quiet, and serves the next client request 
   }
   expect((await leader.status()).term).toBe(term);
   for (const node of cluster.nodes) {
-    await node.line(`[Node ${node.id}] Quiet until it is needed (term ${term})`);
-    await node.line(`[Node ${node.id}] Awake (term ${term})`);
+    await node.line(`[Node ${node.id}] Idle: quiescing until the next request (term ${term})`);
+    await node.line(`[Node ${node.id}] Active again (term ${term})`);
   }
 });
 

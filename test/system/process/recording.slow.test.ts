@@ -114,7 +114,7 @@ test
       for (let more = 0; more < 50; more++) await node.commandWithRetry(`SET x=${written++}`);
       expect(running.count(/Trace: cannot write/)).toBe(1);
       disk.resize("1m");
-      await running.line(`[Node A] Trace: records to ${traces} again`);
+      await running.line(`[Node A] Trace: resumed recording to ${traces}`);
       await node.commandWithRetry("SET y=1");
       await node.stop();
       const { code, verdict } = await verify(sandbox, "traces");

@@ -87,10 +87,10 @@ describe.concurrent("a node that restarts with a wiped data directory and its ol
       await startInOrder([a, b, c], order);
       await expectServing(new Cluster([a, c]), ["SET here=1"]);
       const theirs =
-        /^\[Node .\] node B.* has another data directory than the node that joined as B: it was wiped/;
+        /^\[Node .\] node B.* has a different data directory from the node that joined as B: it was wiped/;
       await a.process.line(theirs);
       await c.process.line(theirs);
-      await b.process.line(/^\[Node B\] \S+ refuses this node: node B has another data directory/);
+      await b.process.line(/^\[Node B\] \S+ refuses this node: node B has a different data directory/);
       await expectRefused(b, { lastIndex: 0, term: 0 });
     },
   );
@@ -105,7 +105,7 @@ describe.concurrent("a node that restarts with a wiped data directory and its ol
     await wiped.kill();
     wiped.wipe();
     wiped.start();
-    await leader.process.line(/ has another data directory than the node that joined as /);
+    await leader.process.line(/ has a different data directory from the node that joined as /);
     await wiped.process.line(/ refuses this node: /);
     await expectRefused(wiped, { lastIndex: 0, term: 0 });
     await expectServing(new Cluster([leader, other]), ["SET x=1"]);
@@ -130,7 +130,7 @@ describe.concurrent("a node of another cluster", () => {
       takeDirectory(sandbox, from, id);
       await startInOrder([a, b, stranger], order);
       await expectServing(new Cluster([a, b]), ["SET here=1"]);
-      const theirs = / belongs to cluster \w+, this node to \w+: check both peer lists$/;
+      const theirs = / belongs to cluster \w+, but this node belongs to \w+: check both peer lists$/;
       for (const node of [a, b, stranger]) await node.process.line(theirs);
       expect((await stranger.status()).log.map(({ cmd }) => cmd)).toEqual([`SET ${from}=1`]);
       expect(stranger.lines.join("\n")).not.toContain("Candidate");
@@ -156,10 +156,10 @@ describe.concurrent("two nodes with the same id", () => {
       await startInOrder([a, b, twin], order);
       await a.commandWithRetry("SET x=1");
       await a.process.line(
-        /^\[Node A\] two nodes answer as B, at \S+ and at \S+: give each an id of its own$/,
+        /^\[Node A\] two nodes have the ID B, at \S+ and \S+: give each node a unique ID$/,
       );
-      await b.process.line(/^\[Node B\] .*another node answers as B.*: give each node an id of its own$/);
-      await twin.process.line(/^\[Node B\] .*another node answers as B.*: give each node an id of its own$/);
+      await b.process.line(/^\[Node B\] .*another node has the ID B.*: give each node a unique ID$/);
+      await twin.process.line(/^\[Node B\] .*another node has the ID B.*: give each node a unique ID$/);
       const [member, stranger] = (await b.status()).raft.lastIndex > 0 ? [b, twin] : [twin, b];
       await expectRefused(stranger, { lastIndex: 0, term: 0 });
       expect(await member.get("x")).toBe("1");
@@ -182,7 +182,7 @@ describe.concurrent("a peer list that has two URLs for the same node", () => {
       // Check the leader's output, because the leader is the node that sends RPCs to the misconfigured node.
       const leader = await new Cluster([b, c]).leader();
       await leader.process.line(
-        / refuses this node: node A lists one node at two addresses and takes no part until that is mended/,
+        / refuses this node: node A lists the same node at two addresses, and cannot participate until its peer list is fixed/,
       );
       await expectRefused(a, { lastIndex: 0, term: 0 });
     },

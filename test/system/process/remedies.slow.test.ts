@@ -179,7 +179,7 @@ describe("after a start without --peers", () => {
     await a.process.line(TO_DISCARD);
     await b.stop();
     const joined = type(sandbox, line);
-    await joined.line(/Has joined the cluster as a voter/);
+    await joined.line(/Joined the cluster as a voter/);
     expect(await b.get("alone")).toBe("1");
 
     // A's cluster now has a second member, so starting A with a peer list must not suggest deleting its data.

@@ -118,7 +118,7 @@ describe.concurrent("`start`", () => {
       expect(started.running.stdout).not.toContain("Resumes");
       for (const id of "ABC") {
         const line = await running.line(new RegExp(`^\\[Node ${id}\\] Resumes from `));
-        expect(line).toContain(`). To start afresh: CTRL+C, then rm -r '${started.directory}'`);
+        expect(line).toContain(`). To start afresh: Ctrl+C, then rm -r '${started.directory}'`);
       }
       running.signalGroup("SIGINT");
     },

@@ -84,7 +84,7 @@ test.concurrent.for([
     await stopUnderLoad(cluster, node, signal);
     expect(node.lines.at(-1)).toBe(`[Node ${node.id}] Stopped`);
     if (role === "leader") {
-      await node.process.line(new RegExp(`^\\[Leader ${node.id}\\] Hands over to .$`));
+      await node.process.line(new RegExp(`^\\[Leader ${node.id}\\] Transferring leadership to .$`));
       const next = await cluster.leader();
       expect((await next.status()).term).toBeGreaterThan(term);
     }

@@ -244,7 +244,7 @@ test("a cluster switches to TLS one node at a time, and accepts writes throughou
       nodes[at] = await run(at, { tls: { ...files, optional } });
       await write(at);
       await until("the page's relay", async () => (await call(0, "/v1/observe?node=C")).ok);
-      if (optional) await nodes[0]!.says("over plain HTTP: it has no TLS yet");
+      if (optional) await nodes[0]!.says("which has no TLS yet");
     }
   }
   expect((await members()).map(({ address }) => address).sort()).toEqual(nodes.map(({ url }) => url).sort());

@@ -41,11 +41,11 @@ test("three nodes with TLS serve every CLI command, and reject a certificate fro
 
   const distrusting = start(3, "--join", url, ...flagsOf("foreign"));
   await distrusting.line(/Refused the peer at https:.*: its certificate is not signed by a CA/);
-  await nodes[0]!.line(/a caller at 127\.0\.0\.1 .*certificate/);
+  await nodes[0]!.line(/handshake with 127\.0\.0\.1 .*certificate/);
   await distrusting.kill();
   const trusting = start(4, "--join", url, ...flagsOf("foreign", "own"));
-  await trusting.line(/no node of this cluster: its certificate is not signed by a CA/);
-  await nodes[0]!.line(/Refused a caller at 127\.0\.0\.1 as a node: its certificate is not signed/);
+  await trusting.line(/not a node of this cluster: its certificate is not signed by a CA/);
+  await nodes[0]!.line(/Refused a peer connection from 127\.0\.0\.1: its certificate is not signed/);
   start(5, "--join", listed[0]!, "--learner", ...flagsOf("own"));
   await until("F has joined", async () => (await members()).some(({ id, lag }) => id === "F" && lag === 0));
   expect((await members()).map(({ id }) => id).sort()).toEqual([..."ABCF"]);
@@ -67,9 +67,7 @@ test("three nodes with TLS serve every CLI command, and reject a certificate fro
     expect(await cli(line)).toMatch(/^0: /);
   }
   expect(await cli(`status ${listed.join()}`, { RAFT_CA: "own/ca.pem" })).toMatch(/^0: .*Leader/s);
-  expect(await cli(`status ${url} ${listed[1]}`)).toMatch(
-    /^1: .*not signed by a CA that --ca.*requires TLS/s,
-  );
+  expect(await cli(`status ${url} ${listed[1]}`)).toMatch(/^1: .*not signed by a CA in --ca.*requires TLS/s);
 
   const leader = await until("a leader", async () =>
     (await members()).find(({ state }) => state === "Leader"),

@@ -149,7 +149,7 @@ test("a snapshot ends a follower's stream, as it ends a blocking read, and a wat
   for (let count = 0; count < 100; count++) await client.put("large", String(count).padEnd(1_000_000));
   await client.put("x", "2");
   follower.process.signal("SIGCONT");
-  await follower.process.line(/Took in the snapshot/);
+  await follower.process.line(/Installed a snapshot/);
   await reader.completes();
   await until("the snapshot's state", () => seen.at(-1) === 2);
   await client.put("x", "3");

@@ -158,7 +158,7 @@ describe("a Durable Object", () => {
     faults.failing = /SELECT.*FROM hard_state/s;
     expect(await put("short")).toEqual({ status: 503, code: "failed", outcome: "none" });
     const lines = logged.mock.calls.join("\n");
-    expect(lines).toMatch(/\[Node short\].*unavailable for now.*SQLITE_FULL/);
+    expect(lines).toMatch(/\[Node short\].*temporarily unavailable.*SQLITE_FULL/);
     expect(lines).not.toMatch(/damage|replace/);
     faults.failing = null;
     await answers("short");

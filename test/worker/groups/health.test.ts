@@ -28,7 +28,7 @@ it("a group's health report names a member whose storage was wiped, and does not
   await stage.put("key", "2");
   await stage.silence();
   const [status, warning] = await healthOf(stage);
-  expect([status, warning]).toEqual([200, expect.stringContaining("member B takes no part")]);
+  expect([status, warning]).toEqual([200, expect.stringContaining("member B is excluded")]);
   const own = await stage.ask("/g/room/B/health");
   expect(own.status).toBe(503);
   expect(own.text + warning).not.toMatch(/replace|--join/);
@@ -54,7 +54,7 @@ it("the log and the health warn of a handler that fails on a shared frozen const
 it("the error for a group member's corrupt storage does not advise replacing the member", () => {
   expect(withGroupAdvice(damaged("meta", "key=id", "the row is missing"))).toMatchObject({
     code: "storage-damaged",
-    message: expect.stringMatching(/the row is missing\. Nothing was changed\. The group serves/),
+    message: expect.stringMatching(/the row is missing\. Nothing was changed\. The group stays available/),
   });
 });
 

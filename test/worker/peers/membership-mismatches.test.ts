@@ -26,17 +26,17 @@ describe("RAFT_NODES and the log", () => {
 
   it("a mismatch is reported for each node that is only in RAFT_NODES or only in the log", () => {
     expect(messages("A=do,B=do,D=https://d.example,E=do")).toEqual([
-      "RAFT_NODES does not name node C, which is a member, at https://c.example: it stays one, name it again with C=https://c.example",
-      "RAFT_NODES names node D, which is no member: it takes no part until it is started with --join; the members are A, B, C",
-      "RAFT_NODES names node E, which is no member: it joins by itself, unless it was removed; the members are A, B, C",
+      "RAFT_NODES omits node C at https://c.example, which is still a member: add it back with C=https://c.example",
+      "RAFT_NODES lists node D, which is not a member: start it with --join to add it; the members are A, B, C",
+      "RAFT_NODES lists node E, which is not a member: it will join automatically, unless it was removed; the members are A, B, C",
     ]);
   });
 
   it("a mismatch is reported for each Durable Object missing from RAFT_NODES, including the node itself", () => {
     expect(messages(`C=${C_URL},D=do`)).toEqual([
-      expect.stringMatching(/not name node A, .* name it again with A=do$/),
-      expect.stringMatching(/not name node B, .* name it again with B=do$/),
-      expect.stringContaining("names node D, which is no member"),
+      expect.stringMatching(/omits node A .* add it back with A=do$/),
+      expect.stringMatching(/omits node B .* add it back with B=do$/),
+      expect.stringContaining("lists node D, which is not a member"),
     ]);
   });
 

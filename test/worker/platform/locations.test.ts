@@ -43,7 +43,7 @@ describe("members without a hint", () => {
 describe("warnings about locations", () => {
   it.each([
     ["A=weur,B=weur", /RAFT_LOCATIONS: A and B are both in weur/],
-    ["C=afr", /RAFT_LOCATIONS: the platform makes no object in afr/],
+    ["C=afr", /RAFT_LOCATIONS: the platform does not create objects in afr/],
   ])("RAFT_LOCATIONS=%s logs one warning", async (RAFT_LOCATIONS, warning) => {
     expect((await placed({ settings: { RAFT_LOCATIONS } })).warnings).toEqual([
       expect.stringMatching(warning),
@@ -51,7 +51,10 @@ describe("warnings about locations", () => {
   });
 
   it.each<[GroupPlace, RegExp]>([
-    [{ locations: ["sam", "enam", "weur"] }, /no object in sam.*A in sam and B in enam may share a region/],
+    [
+      { locations: ["sam", "enam", "weur"] },
+      /not create objects in sam.*A in sam and B in enam may share a region/,
+    ],
     [{ locations: ["apac", "oc", "apac-ne"] }, /A in apac and C in apac-ne may share a region/],
     [{ locations: ["weur", "eeur", "weur"], jurisdiction: "eu" }, /A and C are both in weur/],
     [{ locations: ["weur", "eeur", "enam"], jurisdiction: "eu" }, /enam of C is outside the jurisdiction eu/],

@@ -1,11 +1,5 @@
+import { DURABLE_OBJECT_BASE, isDurableObjectAddress } from "../../../protocol/durable-object-base.ts";
 import { baseUrlOf } from "./announced-address.ts";
-
-/** The placeholder base URL of a Worker that does not know its own URL. Its Durable Objects reach each other without one. */
-export const DURABLE_OBJECT_BASE = "http://object";
-
-export function isDurableObjectAddress(address: string): boolean {
-  return address.startsWith(`${DURABLE_OBJECT_BASE}/`);
-}
 
 /**
  * Replaces the placeholder in `address` with the Worker's real URL, derived from `dialled`, the URL at which a peer reached

@@ -1,10 +1,11 @@
+import { isDurableObjectAddress } from "../../../protocol/durable-object-base.ts";
 import { findNode, nodesOf } from "../../../raft/configuration.ts";
 import type { Configuration, LogIndex, Member, NodeId } from "../../../raft/types.ts";
 import { isLoopback } from "../../../util/loopback.ts";
 import type { Uses } from "../../context/node-context.ts";
 import type { Introduction } from "../../wire/messages.ts";
 import { announcedAddress, baseUrlOf } from "./announced-address.ts";
-import { asSeenFrom, isDurableObjectAddress } from "./durable-object-addresses.ts";
+import { asSeenFrom } from "./durable-object-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 
 /**

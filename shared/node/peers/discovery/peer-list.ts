@@ -91,13 +91,13 @@ export class PeerList {
     if (listed.expectedId !== null && listed.expectedId !== other.id) {
       return refuse(
         "wrong-id",
-        `${address} is listed as node ${listed.expectedId} but answers as node ${other.id}`,
+        `${address} is listed as node ${listed.expectedId} but identifies itself as node ${other.id}`,
       );
     }
     if (listed.found !== null && listed.found.id !== other.id) {
       return refuse(
         "two-ids-at-one-address",
-        `${address} answered as node ${listed.found.id} and now answers as node ${other.id}`,
+        `${address} was node ${listed.found.id}, but now identifies itself as node ${other.id}`,
       );
     }
     const duplicate = this.all.find(
@@ -111,7 +111,7 @@ export class PeerList {
         )
       : refuse(
           "duplicate-id",
-          `two nodes answer as ${other.id}, at ${duplicate.address} and at ${address}: give each an id of its own`,
+          `two nodes have the ID ${other.id}, at ${duplicate.address} and ${address}: give each node a unique ID`,
         );
   }
 

@@ -87,7 +87,7 @@ export class CommitWatch {
     });
     const notes = this.#notes();
     if (notes?.callProblem !== undefined)
-      refused.push(`leader ${notes.id} calls this node at ${notes.to}, which ${notes.callProblem}`);
+      refused.push(`leader ${notes.id} contacts this node at ${notes.to}, which ${notes.callProblem}`);
     return refused.length === 0 ? null : refused.join(", ");
   }
 

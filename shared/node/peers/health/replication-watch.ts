@@ -92,7 +92,7 @@ export class ReplicationWatch {
       .map(({ id }) => id)
       .filter((id) => this.#reportsOf(id, now)?.hasLasted(limitMs));
     if (ids.length < quorumSize(configuration)) return;
-    const message = `Warning: cannot be called by ${ids.join(", ")}: they hear this leader, but their RPCs to it keep failing. Check this node's firewall and address`;
+    const message = `Warning: unreachable from ${ids.join(", ")}: they receive this leader's heartbeats, but their RPCs to it keep failing. Check this node's firewall and address`;
     this.#transfer("calls", message, now);
   }
 
@@ -114,7 +114,7 @@ export class ReplicationWatch {
     const mayCommit = 1 + alive.length - blocked.length >= quorum;
     if (mayCommit || alive.filter((one) => this.#hasResponded(one, 1)).length < quorum) return;
     const ids = blocked.map(({ id }) => id).join(", ");
-    const message = `Warning: cannot replicate to ${ids}: heartbeats pass, but RPCs with entries keep failing. Check this node's MTU, and the size limits of proxies`;
+    const message = `Warning: cannot replicate to ${ids}: heartbeats get through, but RPCs with entries keep failing. Check this node's MTU, and the size limits of proxies`;
     this.#transfer("entries", message, now);
   }
 

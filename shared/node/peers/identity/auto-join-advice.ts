@@ -19,7 +19,7 @@ const JOIN_AGAIN =
   "To join again, start it with an empty data directory: in a container, delete its volume or claim. Joining needs a quorum";
 
 function replacing(id: string): string {
-  const steps = `run "raft-lite members remove ${id}" at a healthy node, then start ${id} with an empty directory`;
+  const steps = `run "raft-lite members remove ${id}" on a healthy node, then start ${id} with an empty directory`;
   return `${steps}. ${REMOVAL_NEEDS_QUORUM}`;
 }
 

@@ -5,7 +5,7 @@ import type { LogIndex, NodeId } from "../../../raft/types.ts";
 
 /** The advice for a group, whose members are fixed and cannot be replaced. */
 export const GROUP_ADVICE =
-  "The group serves while its two other members do. To have three members again, copy its data to a group with a new name";
+  "The group stays available as long as its other two members are. To get back to three members, copy its data to a group with a new name";
 
 export function divergenceProblem(leader: NodeId, index: LogIndex): string {
   return `${DIFFERS} of node ${leader} at entry ${index}. That log contradicts this one, so members have lost data, and this one may hold the only copy of acknowledged writes`;
@@ -14,9 +14,9 @@ export function divergenceProblem(leader: NodeId, index: LogIndex): string {
 export function outText(id: NodeId, problem: string, isInGroup: boolean): string {
   const differs = isDivergence(problem);
   if (isInGroup) {
-    const backup = differs ? `. A stale backup of member ${id} saves its data` : "";
-    return `member ${id} takes no part: its storage ${problem}${backup}. ${GROUP_ADVICE}`;
+    const backup = differs ? `. To save its data, take a stale backup of member ${id}` : "";
+    return `member ${id} is excluded: its storage ${problem}${backup}. ${GROUP_ADVICE}`;
   }
-  const first = differs ? "Take a stale backup of it, then" : "Put its newest directory back, or";
-  return `node ${id} takes no part: its data directory ${problem}. ${first} replace it: an empty directory, --join and --replace ${id}`;
+  const first = differs ? "Take a stale backup of it, then" : "Restore its latest directory, or";
+  return `node ${id} is excluded: its data directory ${problem}. ${first} replace it: an empty directory, --join and --replace ${id}`;
 }

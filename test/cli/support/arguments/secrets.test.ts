@@ -109,20 +109,20 @@ describe("a list of tokens", () => {
 
   test.each<[string | Uint8Array, RegExp]>([
     [Buffer.from(`# x\nshop ${SECRET} write:b\xfccher/\n`, "latin1"), /line 2 .* another encoding/],
-    [`admin,${SECRET},all\nshop,${OTHER},write:shop/\nci,x,all\n`, /line 1 .* no commas/],
-    [`admin, ${SECRET}, all\n`, /line 1 .* no commas/],
+    [`admin,${SECRET},all\nshop,${OTHER},write:shop/\nci,x,all\n`, /line 1 .* not commas/],
+    [`admin, ${SECRET}, all\n`, /line 1 .* not commas/],
   ])("the token list %j is rejected with the cause", (content, cause) => {
     expectRefused(() => readList(content), cause);
   });
 
   test.each<[string, object[], RegExp]>([
-    [`admin|${SECRET}|all\n`, [{ secret: `admin|${SECRET}|all` }], /spaces between/],
-    [`admin:${SECRET}:all\n`, [{ secret: `admin:${SECRET}:all` }], /spaces between/],
+    [`admin|${SECRET}|all\n`, [{ secret: `admin|${SECRET}|all` }], /with spaces, not commas/],
+    [`admin:${SECRET}:all\n`, [{ secret: `admin:${SECRET}:all` }], /with spaces, not commas/],
     [`token\r\n${SECRET}\r\n`, [{ secret: "token" }, { secret: SECRET }], /heading/],
     [`admin "${SECRET}" all\n`, [{ secret: `"${SECRET}"` }], /line 1 .* quotes around/],
     [`admin ${SECRET}; all # \0\n`, [{ secret: `${SECRET};` }], /line 1 .* semicolon/],
-    [`shop ${SECRET} write:a/;read:b/\n`, [{ write: ["a/;read:b/"] }], /word 3 .* semicolon/],
-    [`shop ${SECRET} write:"shop/"\n`, [{ write: ['"shop/"'] }], /word 3 .* quotes/],
+    [`shop ${SECRET} write:a/;read:b/\n`, [{ write: ["a/;read:b/"] }], /field 3 .* semicolon/],
+    [`shop ${SECRET} write:"shop/"\n`, [{ write: ['"shop/"'] }], /field 3 .* quotes/],
   ])("the token list %j is parsed as in release 0.3, with a warning", (content, tokens, cause) => {
     expect(readList(content)).toMatchObject(tokens);
     expectWarned(cause);
@@ -176,7 +176,9 @@ describe("a list of tokens", () => {
     reread();
     expect(transport.credentials).toEqual({ authorization: "Bearer swordfish:" });
     const headers = { authorization: `Bearer ${SECRET}` };
-    expect(() => raft(new Request("http://node/", { headers }))).toThrow("not the cluster's secret");
+    expect(() => raft(new Request("http://node/", { headers }))).toThrow(
+      "invalid credentials: this route requires the cluster's secret",
+    );
   });
 
   test("a token file that looks like a mistake causes only one warning, even if it is reloaded", () => {

@@ -275,18 +275,18 @@ test("a token file may contain comments, tabs, `*` wildcards and any line ending
 });
 
 test.each([
-  [line("app", ""), "line 1 of the file must be a name, a secret and rights"],
+  [line("app", ""), "line 1 of the file must contain a name, a secret and permissions"],
   [`${line("app", "all")}read:wrapped/`, "line 2"],
   [`${secretOf("app")} app all`, "must begin with a name"],
   ["app short all", "at least 25"],
-  [line("app", "write: app/"), "word 3 in line 1"],
-  [line("app", "all read:a"), "word 3"],
-  [line("app", "write:a/,b/"), "one prefix"],
+  [line("app", "write: app/"), "field 3 of line 1"],
+  [line("app", "all read:a"), "field 3"],
+  [line("app", "write:a/,b/"), "a single prefix"],
   [line("app", "write:%"), "percent-encoding"],
   [line("app", "all").repeat(2), "the secret of an earlier line"],
   [`${"Zg".repeat(32)}\nZg==`, "must be one line"],
-  ["# no token", "nothing but comments"],
-  [`#old\n${secretOf("app")}`, "no comment"],
+  ["# no token", "contains only comments"],
+  [`#old\n${secretOf("app")}`, "must not contain a comment"],
 ])("the error for invalid token file %# names the mistake and reveals no secret", (text, words) => {
   expect(() => parseTokens("file", text)).toThrow(words);
   expect(() => parseTokens("file", text)).not.toThrow(secretOf("app"));

@@ -226,7 +226,7 @@ describe("the hint in a refusal", () => {
     expect(refusalOf({ origin: "http://localhost:3000" })).toEqual({
       site: "http://localhost:3000",
       message:
-        "a page of http://localhost:3000 may not ask this node; --allow-origin http://localhost:3000 allows it",
+        "requests from the origin http://localhost:3000 are not allowed; to allow them, use --allow-origin http://localhost:3000",
     });
   });
 
@@ -237,9 +237,7 @@ describe("the hint in a refusal", () => {
 
   test("the refusal of a host name suggests the matching --host-name flag", () => {
     const { message } = refusalOf({ host: "raft.lan:8000", "sec-fetch-site": "none" });
-    expect(message).toBe(
-      "a browser asked for this node under raft.lan, which is none of its names; if it is one, --host-name raft.lan allows it",
-    );
+    expect(message).toBe("the host name raft.lan is not allowed; to allow it, use --host-name raft.lan");
   });
 
   test("the error for a refused origin uses the `settingText` option to spell the setting that would allow the origin", () => {
@@ -255,7 +253,7 @@ describe("the hint in a refusal", () => {
       const { site, message } = refusalOf({ origin });
       expect(site).toBeNull();
       expect(message).toBe(
-        "a page of another site may not ask this node; --allow-origin ORIGIN allows it, with the page's own origin",
+        "cross-origin requests are not allowed; to allow a page's origin, use --allow-origin ORIGIN",
       );
     },
   );

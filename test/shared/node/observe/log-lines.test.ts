@@ -2,6 +2,10 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { EntryStep, NodeEvent } from "../../../../shared/node/observe/events.ts";
 import { LogLines } from "../../../../shared/node/observe/log-lines.ts";
+import { NodeReporter } from "../../../../shared/node/observe/node-reporter.ts";
+import type { LogEntry } from "../../../../shared/storage/entry.ts";
+import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
+import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 
 interface Log {
   readonly lines: string[];
@@ -331,10 +335,10 @@ describe("late wake-ups", () => {
     log.poll(180_000);
     log.report(181_000, late(150));
     expect(log.lines).toEqual([
-      "[Node A] Woke up 300 ms late",
-      "[Node A] Late wake-ups in 60 s: 59 more, up to 299 ms late",
-      "[Node A] Late wake-ups in 60 s: 10 more, up to 240 ms late",
-      "[Node A] Woke up 150 ms late",
+      "[Node A] Timer fired 300 ms late",
+      "[Node A] Timers were late 59 more times in 60 s, by up to 299 ms",
+      "[Node A] Timers were late 10 more times in 60 s, by up to 240 ms",
+      "[Node A] Timer fired 150 ms late",
     ]);
   });
 
@@ -350,3 +354,51 @@ describe("late wake-ups", () => {
     },
   );
 });
+
+test.for([
+  ["text", 2],
+  ["json", 3],
+] as const)(
+  "a peer that was just named as awaited is reported again only in JSON (%s)",
+  ([format, count]) => {
+    const log = logOf("A", { format });
+    const b = { address: "http://b", problem: "refuses connections" };
+    log.report(5000, { type: "no-majority", peers: [{ id: "B", ...b }] });
+    log.report(5100, { type: "peer-unreached", peer: "B", ...b });
+    log.report(5100, { type: "peer-unreached", peer: "C", ...b, address: "http://c" });
+    expect(log.lines).toHaveLength(count);
+    expect(log.lines.at(-1)).toContain("Cannot reach C");
+  },
+);
+
+class HidingStore extends KeyValueStore {
+  override describe(): string {
+    return "HIDDEN";
+  }
+}
+
+test.for([
+  [KeyValueStore, ["t"], "PUT t (1 bytes)", "PUT t (1 byte)"],
+  [KeyValueStore, ["t", "u"], "BATCH 2 operations", "BATCH t (2 operations)"],
+  [HidingStore, ["t", "u"], "HIDDEN", "HIDDEN"],
+] as const)(
+  "a line's text summarizes a command, and JSON keeps the text of /status: %#",
+  ([Store, keys, cmd, text]) => {
+    const log = logOf("A", { format: "json" });
+    const clock = { now: () => 0, wallTime: () => 0 };
+    const reporter = new NodeReporter({ onEvent: ({ trace }) => log.report(0, trace) }, clock, new Store());
+    const operations = keys.map(
+      (key) => ({ type: "put", key, value: Uint8Array.of(1), flags: 0, cas: null }) as const,
+    );
+    const data = { schema: OPERATIONS_SCHEMA, bytes: encodeOperations({ atomic: false, operations }) };
+    reporter.applied({ ordinal: 0, kind: "command", data } as LogEntry);
+    expect(JSON.parse(log.lines[0]!)).toEqual({
+      time: expect.any(String),
+      node: "A",
+      event: "entry-applied",
+      ordinal: 0,
+      cmd,
+      text: `[Node A] Apply → ${text}`,
+    });
+  },
+);

@@ -70,7 +70,9 @@ test("`appendEntry` rejects a gap or a decreasing term", () => {
   const log = logOf([1, 3]);
   const entry = { kind: "command", size: 1 } as const;
   expect(() => appendEntry(log, { ...entry, index: 4, term: 3 })).toThrow("log is contiguous");
-  expect(() => appendEntry(log, { ...entry, index: 3, term: 2 })).toThrow("terms never fall along the log");
+  expect(() => appendEntry(log, { ...entry, index: 3, term: 2 })).toThrow(
+    "terms never decrease along the log",
+  );
 });
 
 test("truncating the log lowers its durable index", () => {

@@ -55,7 +55,7 @@ test("the store refuses to open if a key row is valid but outdated", () => {
   bench.operations([put("a", "2")]);
   bench.flush();
   database.exec("INSERT OR REPLACE INTO keys SELECT * FROM older");
-  expect(() => bench.crash()).toThrow("table keys, all rows: some are older than they should be");
+  expect(() => bench.crash()).toThrow("table keys, all rows: some rows are out of date");
 });
 
 test.each(DAMAGES)(

@@ -74,9 +74,7 @@ export class Site {
       const machine = this.machines.find((one) => one.address === address)!;
       if (command.startsWith("raft-lite node ")) {
         const { process } = machine.start(this.#adapt(command, address));
-        await process.line(
-          command.includes("--join") ? /Has joined the cluster as a voter/ : /Started on port/,
-        );
+        await process.line(command.includes("--join") ? /Joined the cluster as a voter/ : /Started on port/);
       } else output = await this.type(command, machine);
     }
     return output;

@@ -53,5 +53,5 @@ test.each([
   ["a revision above 2^53-1", "ffffffffffffff0f01610000".repeat(2)],
   ["an `extra` field that is not ASCII", "01810861000002c3bc"],
 ])("`readSegment` rejects a stored segment with %s", (_what, hex) => {
-  expect(() => readSegment(Buffer.from(hex, "hex"))).toThrow("has indexes as revisions");
+  expect(() => readSegment(Buffer.from(hex, "hex"))).toThrow("revisions are log indexes");
 });

@@ -32,7 +32,7 @@ describe("a peer that is not reached", () => {
 
     await lost.start();
     await world.until(() => said(leader).length > 1);
-    expect(said(leader)).toEqual([unreached, `[Node ${leader.id}] Reached ${id} again at ${address}`]);
+    expect(said(leader)).toEqual([unreached, `[Node ${leader.id}] Reconnected to ${id} at ${address}`]);
     expect(leader.raft.peers.find((peer) => peer.id === id)).not.toHaveProperty("problem");
     // The other follower logs nothing, because it sends no RPCs to the crashed follower.
     expect(said(other)).toEqual([]);

@@ -135,7 +135,7 @@ describe("a leader that cannot be called", { tags: "long" }, () => {
     await expectNoTransfer(world, leader, 3000);
     // A default lock outlasts 6.7 s without a renewal.
     await expectSuccessor(world, leader, 2500);
-    const message = expect.stringContaining(`cannot be called by ${ids.join(", ")}:`);
+    const message = expect.stringContaining(`unreachable from ${ids.join(", ")}:`);
     expect(leader.eventsOf("notice")).toMatchObject([{ message }]);
     await expectNoTransfer(world, world.leader);
   });

@@ -1,13 +1,13 @@
 import { RaftLiteError } from "../../errors.ts";
 import { isQueueKey, LOCK_KEYS, QUEUE_KEYS, RECEIPT_KEYS } from "../../protocol/own-keys.ts";
-import { OPERATIONS_SCHEMA } from "../../store/commands/operations.ts";
-import { peekOperations } from "../../store/commands/placed-operations.ts";
-import type { TransactionStep, Verb } from "../../store/commands/transaction.ts";
-import { decodeTransaction, isRead, TRANSACTION_SCHEMA } from "../../store/commands/transaction.ts";
+import { OPERATIONS_SCHEMA } from "./operations.ts";
+import { peekOperations } from "./placed-operations.ts";
+import type { TransactionStep, Verb } from "./transaction.ts";
+import { decodeTransaction, isRead, TRANSACTION_SCHEMA } from "./transaction.ts";
 
 /**
- * Describes a batch or a transaction for the web UI, by its lock or its first key. /status and the node's log output keep
- * their released texts, which only count the operations. Returns null if the text of /status says enough.
+ * Describes a batch or a transaction for the web UI and the node's log, by its lock or its first key. /status keeps
+ * its released text, which only counts the operations. Returns null if the text of /status says enough.
  */
 export function commandSummary(schema: number, bytes: Uint8Array): string | null {
   try {
