@@ -243,7 +243,7 @@ describe("the hint in a refusal", () => {
   test("the error for a refused origin uses the `settingText` option to spell the setting that would allow the origin", () => {
     const settingText = (name: string, value: string) => `${name}=${value}`;
     expect(refusalOf({ origin: EVIL }, { settingText }).message).toMatch(
-      /; allow-origin=https:\/\/evil.example allows/,
+      /, use allow-origin=https:\/\/evil.example$/,
     );
   });
 
