@@ -41,7 +41,7 @@ export function explainFirstWait(
   return ({ type }) => {
     if (ENDS_FIRST_WAIT.includes(type)) clearTimeout(timer);
     if (type !== "started") return;
-    const line = `Waiting for its peers to start: ${peers.map(({ address }) => address).join(", ")}`;
+    const line = `Waiting to form a cluster with ${peers.map(({ address }) => address).join(", ")}`;
     timer = setTimeout(() => notify(line), FIRST_WAIT_MS).unref();
   };
 }

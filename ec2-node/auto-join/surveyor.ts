@@ -96,7 +96,7 @@ export class ListSurveyor implements Surveyor {
       case "join":
         return `has asked to join cluster ${decision.clusterId}, and is waiting for its leader`;
       case "wait":
-        return `waits: ${decision.reason}`;
+        return `is waiting: ${decision.reason}`;
       case "wait-for-removal": {
         const { needsTls, needsToken } = this.#options;
         const url = needsTls ? httpsAddress(decision.address) : decision.address;

@@ -27,7 +27,7 @@ export interface StoreIdentity {
 export function readIdentity(sql: SqlStorage): Meta {
   const tables = existingTables(sql);
   if (tables.size < 3)
-    throw damaged("meta", "all rows", `only ${[...tables].join(", ")} of the three tables exist`);
+    throw damaged("meta", "all rows", `expected three tables, found only ${[...tables].join(", ")}`);
   return readMeta(sql);
 }
 

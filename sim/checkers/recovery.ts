@@ -302,7 +302,7 @@ function namesGivenUp({ cluster: { machines, monitor } }: Recovery, problem: str
   return lost.some(
     ({ id, address }) =>
       roleOf(id) === null &&
-      problem.endsWith(`answers as node ${nodeIdOf(id)}`) &&
+      problem.endsWith(`identifies itself as node ${nodeIdOf(id)}`) &&
       lost.some((old) => roleOf(old.id) === "voter" && old.address === address),
   );
 }

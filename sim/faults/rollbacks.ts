@@ -154,5 +154,5 @@ export function textWrite(value: string): Command {
 
 function whyOut({ node }: SimulatedDurableObject): string | null {
   const health = node?.health();
-  return health?.healthy === false && /^\w+ \S+ takes no part/.test(health.reason) ? health.reason : null;
+  return health?.healthy === false && /^\w+ \S+ is excluded/.test(health.reason) ? health.reason : null;
 }

@@ -13,7 +13,9 @@ const logged = vi.spyOn(console, "error");
 
 afterEach(() => {
   const lines = logged.mock.calls.splice(0).flat();
-  expect(lines.filter((line) => /has failed|next attempt|will restart automatically/.test(line))).toEqual([]);
+  expect(
+    lines.filter((line) => /has failed|failed \(|next attempt|will restart automatically/.test(line)),
+  ).toEqual([]);
 });
 
 describe("a group after a hot reload", () => {

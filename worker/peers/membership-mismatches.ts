@@ -26,8 +26,7 @@ export function membershipMismatches(
   const missing = members.flatMap(({ id, address }): Disagreement[] => {
     if (id === null || nodes.some((node) => node.id === id)) return [];
     const entry = `${id}=${addresses.nodeIdAt(address) === null ? address : "do"}`;
-    const message =
-      `RAFT_NODES omits node ${id} at ${address}, which is still a member: add it back ` + `with ${entry}`;
+    const message = `RAFT_NODES omits node ${id} at ${address}, which is still a member: add it back with ${entry}`;
     return [{ id, address, message }];
   });
   const names = ids.sort().join(", ");

@@ -57,7 +57,7 @@ export function guards(options: AuthOptions): Guards {
 }
 
 /** A hint added to the error for a missing or wrong secret. The rejected node logs the response, so its operator sees the hint. */
-const SECRET_HINT = ": give every node the same secret, with --secret-file or RAFT_SECRET";
+const SECRET_HINT = "; give every node the same secret, with --secret-file or RAFT_SECRET";
 
 const NOT_WITHOUT_SECRET = "peer routes are disabled: set RAFT_SECRET to enable them";
 const NOT_HERE =

@@ -1,3 +1,4 @@
+import { plural } from "../../text/plural.ts";
 import { printable } from "../../text/printable.ts";
 import type { EntryCounts } from "./entry-rate.ts";
 import { EntryRate } from "./entry-rate.ts";
@@ -91,7 +92,7 @@ export class LogLines {
     this.#sumUpEntries(now, force);
     const late = this.#lateWakes.summary(now, force);
     if (late === null) return;
-    const text = `Timers were late ${late.count} more times in ${Math.round(late.elapsedMs / 1000)} s, by up to ${late.maxLateMs} ms`;
+    const text = `Timers were late ${plural(late.count, "more time")} in ${Math.round(late.elapsedMs / 1000)} s, by up to ${late.maxLateMs} ms`;
     this.#write(`[Node ${this.#options.id}] ${text}`, () => ({ event: "late-wakes", ...late }));
   }
 

@@ -4,7 +4,7 @@ import { explainFirstWait } from "../../../cli/node/membership-advice.ts";
 afterEach(() => void vi.useRealTimers());
 
 test.for<[string[], string[]]>([
-  [[], ["Waiting for its peers to start: http://b, http://c"]],
+  [[], ["Waiting to form a cluster with http://b, http://c"]],
   [["resumed"], []],
   [["follows"], []],
   [["candidate"], []],

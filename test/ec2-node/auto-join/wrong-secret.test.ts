@@ -7,7 +7,7 @@ import { until } from "../../support/until.ts";
 const HOST = "127.0.0.1";
 const SECRET = "the-secret-that-the-members-share";
 const CAUSE =
-  "refuses this node: invalid credentials: this route requires the cluster's secret: give every node the same secret";
+  "refuses this node: invalid credentials: this route requires the cluster's secret; give every node the same secret";
 
 // The cases run at once, because they mostly wait for real election timeouts.
 test.concurrent.for([

@@ -179,7 +179,7 @@ describe("corrupt metadata tables", () => {
     ["UPDATE meta SET value = 1 WHERE key = 'applied'", /meta, key=applied: its value does not match/],
     ["DELETE FROM meta WHERE key = 'applied'", /meta, key=applied: the row is missing/],
     ["DELETE FROM meta", /meta, key=schemaVersion: the row is missing/],
-    ["DROP TABLE hard_state", /meta, all rows: only meta, entries of the three tables/],
+    ["DROP TABLE hard_state", /meta, all rows: expected three tables, found only meta, entries/],
   ])("opening the log reports corrupt metadata and changes nothing: %s", (query, message) =>
     expectDamage(query, message),
   );

@@ -46,7 +46,7 @@ test("identically configured auto-join nodes form, grow and repair a cluster wit
   const [first] = [0, 1, 3].map((at) => nodeAt(at).start());
   const stranger = nodeAt(2, { RAFT_SECRET: "the-secret-of-quite-another-cluster" });
   stranger.start();
-  await first!.line(/waits: no cluster was found.*refuses this node/);
+  await first!.line(/is waiting: no cluster was found.*refuses this node/);
   expect(await call(0, "/health")).toMatchObject({ status: 503, body: expect.stringContaining("waits") });
   expect((await call(0, "/livez")).status).toBe(200);
   expect(await stranger.stop("SIGTERM")).toMatchObject({ code: 0 });

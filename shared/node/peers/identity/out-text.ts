@@ -5,7 +5,7 @@ import type { LogIndex, NodeId } from "../../../raft/types.ts";
 
 /** The advice for a group, whose members are fixed and cannot be replaced. */
 export const GROUP_ADVICE =
-  "The group stays available as long as its other two members are. To get back to three members, copy its data to a group with a new name";
+  "The group stays available as long as its other two members do. To get back to three members, copy its data to a group with a new name";
 
 export function divergenceProblem(leader: NodeId, index: LogIndex): string {
   return `${DIFFERS} of node ${leader} at entry ${index}. That log contradicts this one, so members have lost data, and this one may hold the only copy of acknowledged writes`;
@@ -17,6 +17,6 @@ export function outText(id: NodeId, problem: string, isInGroup: boolean): string
     const backup = differs ? `. To save its data, take a stale backup of member ${id}` : "";
     return `member ${id} is excluded: its storage ${problem}${backup}. ${GROUP_ADVICE}`;
   }
-  const first = differs ? "Take a stale backup of it, then" : "Restore its latest directory, or";
+  const first = differs ? "Take a stale backup of it, then" : "Put back its most recent data directory, or";
   return `node ${id} is excluded: its data directory ${problem}. ${first} replace it: an empty directory, --join and --replace ${id}`;
 }

@@ -23,7 +23,7 @@ export function probe(
 function mismatchOf(reply: TransportReply, self: string, storeId: string): string | null {
   try {
     const other = decodeResponse(reply.body as string, self);
-    return other.storeId === storeId ? null : `leads to another node, ${other.id}`;
+    return other.storeId === storeId ? null : `belongs to a different node, ${other.id}`;
   } catch {
     return failureOfReply(reply).problem;
   }

@@ -120,7 +120,7 @@ const MESSAGES: Readonly<Record<string, MessageRules>> = {
   ForwardResponse: { shape: { boot: count, call: count, run: maybe(text), results: each(result) } },
 };
 
-/** Only index 0 has term 0, and terms never fall along a log, nor rise exceeds the message's term. */
+/** Only index 0 has term 0, and terms never fall along a log, nor rise above the message's. */
 function termsRise({ prevLogIndex, prevLogTerm, entries, term: own }: Fields): boolean {
   if ((prevLogIndex === 0) !== (prevLogTerm === 0)) return false;
   const terms = [
