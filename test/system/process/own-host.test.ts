@@ -27,6 +27,8 @@ test("three example hosts keep a write through kill -9 of the leader, and of all
   const { leader } = JSON.parse(
     await answer(`${urls[0]}/command`, { method: "POST", body: '{"cmd":"SET x=5"}' }),
   );
+  // Two nodes can bootstrap the cluster, and it survives a crash only once the third has joined.
+  for (const url of urls) expect(await answer(`${url}/v1/kv/x?raw`)).toBe("5");
   const at = IDS.indexOf(leader);
   nodes[at]!.signal("SIGKILL");
   await nodes[at]!.ended();
