@@ -131,7 +131,7 @@ abstract class EntryEvent {
   /** Replaces `cmd` in a log line's text. JSON has only `cmd`. */
   get summary(): string | null {
     const { schema, bytes } = this.#entry.data;
-    return this.#stateMachine.summarize?.(schema, bytes) ?? null;
+    return this.#stateMachine.describeForLog?.(schema, bytes) ?? null;
   }
 }
 

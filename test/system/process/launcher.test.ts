@@ -319,7 +319,9 @@ describe("the launcher of the package", () => {
     async () => {
       const output = run(old!, [join(home, "bin/raft-lite.js"), "exit"]);
       expect(await once(output.process, "close")).toEqual([1, null]);
-      expect(output.stderr).toMatch(/^raft-lite needs Node 22\.12 or newer \(found v\d+\.\d+\.\d+\)\n$/);
+      expect(output.stderr).toMatch(
+        /^raft-lite needs Node 22\.12 or newer \(found v\d+\.\d+\.\d+\); install Node 24, or add it to this project with: npm install .* node@[\d.]+\n$/,
+      );
     },
   );
 });
