@@ -202,7 +202,7 @@ describe.concurrent("peer lists of different length", () => {
       await expectServing(new Cluster([a, c]), []);
       for (const node of [a, b, c]) {
         await node.process.line(
-          / counts \d nodes by its peer list, this node \d nodes: every node must list all others$/,
+          / expects \d nodes, but this node expects \d nodes: every node must list all the others$/,
         );
       }
       await expectRefused(b, { lastIndex: 0, term: 0 });
