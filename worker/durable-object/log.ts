@@ -44,6 +44,6 @@ export function memberLog(name: string, { log }: Pick<Config, "log">): DurableOb
 function withoutKey(event: NodeEvent): NodeEvent {
   const { now, trace } = event;
   if (trace.type !== "refused" || trace.code !== "forbidden" || trace.peer !== null) return event;
-  const message = `Permission denied: a request from ${trace.address} was rejected (for details, set RAFT_LOG = "verbose" under [vars])`;
+  const message = `Permission denied: ${trace.address} may not make this request (for details, set RAFT_LOG = "verbose" under [vars])`;
   return { now, trace: { ...trace, message } };
 }
