@@ -146,7 +146,7 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
       if (signal === "SIGINT") expect(running.stderr).toMatch(/^raft-lite: .*interrupted.*\n$/);
       await until("no process is left", () => !pids.some(isRunning));
       expect(read(sandbox, "lab-report/class.csv")).toContain(
-        "./anna/report.html\r\nben,not judged,0,,\r\ncem,",
+        "./anna/report.html,\r\nben,not judged,0,,,\r\ncem,",
       );
       expect(read(sandbox, "lab-report/index.html")).toContain("2 of 3 have no result");
     },

@@ -79,7 +79,7 @@ test("joining, adding a learner, removing members and restoring behave correctly
   const a = await start(sandbox, "A", ...guarded);
   await a.started();
   const enter = (id: string, ...words: string[]) => start(sandbox, id, "--join", a.url, ...guarded, ...words);
-  await fails((await start(sandbox, "B", "--join", a.url)).process, "needs the cluster's secret");
+  await fails((await start(sandbox, "B", "--join", a.url)).process, "requires the cluster's secret");
   await fails((await enter("B", "--replace", "Q")).process, "there is no voter Q");
   const [b, learner] = await Promise.all([enter("B"), enter("L", "--learner")]);
   await Promise.all([joined(b), joined(learner, "learner")]);
