@@ -194,10 +194,10 @@ export function otherChanges(before: unknown, after: unknown, areReplies = false
 
 /** Skips the scenario if a field of AppendEntries changes in a way that the lab cannot imitate. */
 export function needKnownFields(before: SampleRequest, after: SampleRequest): void {
-  const [name] = otherChanges(before.body, after.body).keys();
-  const spelled = JSON.stringify(after.body)
-    .match(/\w+(?=":)/g)
-    ?.find((key) => key.replaceAll("_", "").toLowerCase() === name);
+  const changes = otherChanges(before.body, after.body);
+  const keys = JSON.stringify(after.body).match(/\w+(?=":)/g) ?? [];
+  const names = [...new Set(keys)].filter((key) => changes.has(key.replaceAll("_", "").toLowerCase()));
   const lack = after.rpc.prevLogIndex === null ? "AppendEntries has no prevLogIndex, and " : "";
-  need(name === undefined, `${lack}the lab does not understand the field ${spelled} of AppendEntries`);
+  const fields = `${names.length === 1 ? "field" : "fields"} ${names.join(", ")}`;
+  need(changes.size === 0, `${lack}the lab does not understand the ${fields} of AppendEntries`);
 }

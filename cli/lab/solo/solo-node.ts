@@ -39,6 +39,10 @@ const TIMER_HINT = "Check that its election timer runs again whenever it becomes
 /** The gap between the terms that the peers use. The node does not get that far by its own timeouts. */
 const TERM_STEP = 10;
 
+function isHang(reply: JsonReply | string): boolean {
+  return typeof reply === "string" && reply.startsWith("no response");
+}
+
 /** Runs node A of the tested program, and plays its peers B and C. Each `fresh` starts over with a new node. */
 export class SoloNode {
   readonly samples = new Samples();
@@ -193,16 +197,22 @@ export class SoloNode {
   async until<Result>(why: string, read: () => Result | Promise<Result>): Promise<NonNullable<Result>> {
     const { journal, waitTimeoutMs } = this.place;
     const endMs = performance.now() + 2 * waitTimeoutMs;
+    const silentMs = (): number =>
+      journal.now - (this.calls.at(-1)?.exchange.atMs ?? Number.POSITIVE_INFINITY);
+    let hasProbed = false;
     for (; performance.now() < endMs; await sleep(POLL_MS)) {
       this.place.signal.throwIfAborted();
       if (this.#exit !== null) throw new Skip(await this.#exit);
       const result = await read();
       if (result) return result;
+      if (hasProbed || silentMs() < waitTimeoutMs / 2) continue;
+      // A node that neither sends nor responds is not merely waiting for its election timeout.
+      hasProbed = true;
+      if (isHang(await this.#request("/status")) && silentMs() > waitTimeoutMs / 2) break;
     }
-    const silentMs = journal.now - (this.calls.at(-1)?.exchange.atMs ?? Number.POSITIVE_INFINITY);
     throw await this.#skip(
       why,
-      silentMs > waitTimeoutMs ? `It has stopped sending RPCs. ${TIMER_HINT}` : undefined,
+      silentMs() > waitTimeoutMs ? `It has stopped sending RPCs. ${TIMER_HINT}` : undefined,
     );
   }
 
@@ -212,8 +222,7 @@ export class SoloNode {
     if (typeof status === "string") await Promise.race([this.#run?.ended, sleep(EXIT_MS)]);
     if (this.#exit !== null) return new Skip(await this.#exit);
     const error = errorsIn(this.#output).at(-1);
-    const hangs = typeof status === "string" && status.startsWith("no response");
-    const cause = error ? `It printed: ${error.text}` : hangs ? DEADLOCK_HINT : guess;
+    const cause = error ? `It printed: ${error.text}` : isHang(status) ? DEADLOCK_HINT : guess;
     return new Skip(cause === undefined ? why : `${why}. ${cause}`);
   }
 
@@ -270,7 +279,7 @@ export class SoloNode {
     const reply = await this.#request(path, body);
     this.place.signal.throwIfAborted();
     if (typeof reply === "string") {
-      const guess = reply.startsWith("no response") ? DEADLOCK_HINT : undefined;
+      const guess = isHang(reply) ? DEADLOCK_HINT : undefined;
       throw await this.#skip(`${rpc.route} failed: ${reply}`, guess);
     }
     if (reply.status >= 500) throw await this.#skip(`${rpc.route} failed with HTTP ${reply.status}`);

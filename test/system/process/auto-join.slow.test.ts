@@ -47,7 +47,10 @@ test("identically configured auto-join nodes form, grow and repair a cluster wit
   const stranger = nodeAt(2, { RAFT_SECRET: "the-secret-of-quite-another-cluster" });
   stranger.start();
   await first!.line(/is waiting: no cluster was found.*refuses this node/);
-  expect(await call(0, "/health")).toMatchObject({ status: 503, body: expect.stringContaining("waits") });
+  expect(await call(0, "/health")).toMatchObject({
+    status: 503,
+    body: expect.stringContaining("is waiting"),
+  });
   expect((await call(0, "/livez")).status).toBe(200);
   expect(await stranger.stop("SIGTERM")).toMatchObject({ code: 0 });
 

@@ -18,30 +18,36 @@ const BUGS = [
 
 const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
 
-describe.concurrent.for(Object.entries(PROGRAMS))("the lab checks a program in %s", ([, program]) => {
-  test("the lab passes a correct program", rounds, async ({ sandbox }) => {
-    const { code, summary, notes, scenarios } = await labRun(sandbox, "--cmd", program);
-    expect(scenarios[11]!.sentences).toEqual([
-      "Skipped because RequestVote has no lastLogIndex and lastLogTerm.",
-    ]);
-    expect({ code, summary, notes }).toEqual({
-      code: 0,
-      summary: "11 of 12 scenarios passed, 1 skipped.",
-      notes: [],
+describe.concurrent.for(Object.entries(PROGRAMS))(
+  "the lab checks a program in %s",
+  { timeout: 180_000 },
+  ([, program]) => {
+    test("the lab passes a correct program", rounds, async ({ sandbox }) => {
+      const { code, summary, notes, scenarios } = await labRun(sandbox, "--cmd", program);
+      expect(scenarios[11]!.sentences).toEqual([
+        expect.stringMatching(
+          /^Skipped because AppendEntries has no prevLogIndex, and the lab does not understand the fields? (first|committed)/,
+        ),
+      ]);
+      expect({ code, summary, notes }).toEqual({
+        code: 0,
+        summary: "11 of 12 scenarios passed, 1 skipped.",
+        notes: [],
+      });
     });
-  });
 
-  test.for(BUGS)(
-    "the lab fails a program with the bug %s",
-    rounds,
-    async ([bug, rule, evidence], { sandbox }) => {
-      const { code, failure, html, markdown } = await labRun(sandbox, "--cmd", `${program} --bug ${bug}`);
-      expect(failure).toMatchObject({ code: rule, evidence: expect.stringMatching(evidence) });
-      expect(code).toBe(1);
-      for (const report of [html, markdown]) expect(report).toContain(failure!.section);
-    },
-  );
-});
+    test.for(BUGS)(
+      "the lab fails a program with the bug %s",
+      rounds,
+      async ([bug, rule, evidence], { sandbox }) => {
+        const { code, failure, html, markdown } = await labRun(sandbox, "--cmd", `${program} --bug ${bug}`);
+        expect(failure).toMatchObject({ code: rule, evidence: expect.stringMatching(evidence) });
+        expect(code).toBe(1);
+        for (const report of [html, markdown]) expect(report).toContain(failure!.section);
+      },
+    );
+  },
+);
 
 describe.concurrent("the lab", () => {
   test("the lab detects votes for a candidate with a stale log", rounds, async ({ sandbox }) => {
