@@ -41,8 +41,10 @@ export class InstalledCommand {
 
   /** The commands that the help lists, with their subcommands: "members", "members remove". */
   async commands(parent: readonly string[] = []): Promise<string[]> {
-    const [, list = ""] = (await this.run([...parent, "--help"])).split("\nCommands:\n");
-    const names = [...list.matchAll(/^ {2}(?!help\b)([\w-]+)/gm)].map(([, name]) => [...parent, name!]);
+    const sections = (await this.run([...parent, "--help"])).split("\n\n");
+    // The program's own help lists its commands under several headings.
+    const list = sections.filter((text) => /^(?!Arguments|Examples)[A-Z][\w ]*:\n/.test(text)).join("\n");
+    const names = [...list.matchAll(/^ {2}(?!help\b)([a-z][\w-]*)/gm)].map(([, name]) => [...parent, name!]);
     const below = parent.length === 0 ? await Promise.all(names.map((name) => this.commands(name))) : [];
     return [...names.map((name) => name.join(" ")), ...below.flat()];
   }
