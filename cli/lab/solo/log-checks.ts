@@ -8,6 +8,8 @@ import type { SoloLog } from "./solo-log.ts";
 import { COMMANDS, positionOf } from "./solo-log.ts";
 import type { SoloNode } from "./solo-node.ts";
 
+/** Within this many heartbeats, a leader that accepts concurrent writes has appended them. */
+const WRITE_ROUNDS = 8;
 const NO_POSITION = "AppendEntries has no prevLogIndex";
 
 /** Holds back B's reply to the first call that `isWanted` accepts. All other calls to B are lost. */
@@ -40,8 +42,8 @@ async function needVoteForShorterLog(log: SoloLog): Promise<void> {
   const count = B.log.length;
   log.submit("x");
   log.submit("y");
-  await node.until("A accepts only one write at a time", () => log.has("y"));
-  await node.moreCalls(B, 2);
+  await node.moreCalls(B, WRITE_ROUNDS);
+  need(await log.has("y"), "A accepts only one write at a time");
   const middle = node.laterTerm(B);
   B.log.push(log.entry("x", middle, count + 1));
   B.gets = PRE_VOTES;

@@ -279,8 +279,8 @@ export class SoloNode {
     const reply = await this.#request(path, body);
     this.place.signal.throwIfAborted();
     if (typeof reply === "string") {
-      const guess = isHang(reply) ? DEADLOCK_HINT : undefined;
-      throw await this.#skip(`${rpc.route} failed: ${reply}`, guess);
+      const why = `${rpc.route} failed: ${reply}`;
+      throw isHang(reply) ? new Skip(`${why}. ${DEADLOCK_HINT}`) : await this.#skip(why);
     }
     if (reply.status >= 500) throw await this.#skip(`${rpc.route} failed with HTTP ${reply.status}`);
     const [line, raw] = [`HTTP ${reply.status}`, reply.text ?? ""];
