@@ -70,7 +70,7 @@ function byFrequency<Name extends string>(names: readonly Name[]): [Name, number
     .sort((a, b) => b[1] - a[1]);
 }
 
-/** The most frequent faults, with each broken rule in place of the code `breaks-rule`. */
+/** The most frequent faults, with each broken rule instead of the code `breaks-rule`. */
 export function namedFaults({ faults, rules }: ClassResult): (readonly [name: string, count: number])[] {
   return [...faults.filter(([code]) => code !== "breaks-rule"), ...rules].sort((a, b) => b[1] - a[1]);
 }

@@ -204,7 +204,7 @@ export function awaitedText(peers: readonly AwaitedPeer[]): string {
   return peers.map(({ id, address, problem }) => `${peerAt(id, address)} ${problem}`).join(", ");
 }
 
-/** Omits a Durable Object's placeholder address, which nobody can open. */
+/** Omits a Durable Object's placeholder address, which is not a real URL. */
 function peerAt(id: string | null, address: string): string {
   return `${id ?? "a peer"}${isDurableObjectAddress(address) ? "" : ` at ${address}`}`;
 }
