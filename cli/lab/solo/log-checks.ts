@@ -8,8 +8,9 @@ import type { SoloLog } from "./solo-log.ts";
 import { COMMANDS, positionOf } from "./solo-log.ts";
 import type { SoloNode } from "./solo-node.ts";
 
-/** Within this many heartbeats, a leader that accepts concurrent writes has appended them. */
+/** A leader that accepts concurrent writes appends them within this many RPCs or this time, whichever is longer. */
 const WRITE_ROUNDS = 8;
+const WRITE_MS = 2000;
 const NO_POSITION = "AppendEntries has no prevLogIndex";
 
 /** Holds back B's reply to the first call that `isWanted` accepts. All other calls to B are lost. */
@@ -42,8 +43,12 @@ async function needVoteForShorterLog(log: SoloLog): Promise<void> {
   const count = B.log.length;
   log.submit("x");
   log.submit("y");
+  const endMs = performance.now() + WRITE_MS;
   await node.moreCalls(B, WRITE_ROUNDS);
-  need(await log.has("y"), "A accepts only one write at a time");
+  while (!((await log.has("x")) && (await log.has("y")))) {
+    need(performance.now() < endMs, "A accepts only one write at a time");
+    await node.moreCalls(B, 1);
+  }
   const middle = node.laterTerm(B);
   B.log.push(log.entry("x", middle, count + 1));
   B.gets = PRE_VOTES;

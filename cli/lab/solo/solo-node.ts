@@ -221,8 +221,12 @@ export class SoloNode {
     const status = await this.#request("/status");
     if (typeof status === "string") await Promise.race([this.#run?.ended, sleep(EXIT_MS)]);
     if (this.#exit !== null) return new Skip(await this.#exit);
+    return this.#skipWithCause(why, isHang(status) ? DEADLOCK_HINT : guess);
+  }
+
+  #skipWithCause(why: string, guess?: string): Skip {
     const error = errorsIn(this.#output).at(-1);
-    const cause = error ? `It printed: ${error.text}` : isHang(status) ? DEADLOCK_HINT : guess;
+    const cause = error ? `It printed: ${error.text}` : guess;
     return new Skip(cause === undefined ? why : `${why}. ${cause}`);
   }
 
@@ -280,7 +284,7 @@ export class SoloNode {
     this.place.signal.throwIfAborted();
     if (typeof reply === "string") {
       const why = `${rpc.route} failed: ${reply}`;
-      throw isHang(reply) ? new Skip(`${why}. ${DEADLOCK_HINT}`) : await this.#skip(why);
+      throw isHang(reply) ? this.#skipWithCause(why, DEADLOCK_HINT) : await this.#skip(why);
     }
     if (reply.status >= 500) throw await this.#skip(`${rpc.route} failed with HTTP ${reply.status}`);
     const [line, raw] = [`HTTP ${reply.status}`, reply.text ?? ""];

@@ -122,6 +122,16 @@ describe.concurrent("the lab, playing a node's peers,", { timeout: 180_000 }, ()
     ]);
   });
 
+  test("waits for a leader that retries at once, but is slow to append a write", async ({ sandbox }) => {
+    const handler = "def client_command(self, request):\n";
+    const edits: Edit[] = [
+      ["lock.wait(0.15)", "lock.wait(0.01)"],
+      [handler, `${handler}        lock.wait_for(lambda: False, 0.7)\n`],
+    ];
+    const run = await judge(sandbox, "lab", edits, "--scenarios", "9,12");
+    expect(said(run)).toContain("Confirmed compares-last-terms");
+  });
+
   test.for(Object.entries(BREAKDOWNS))(
     "explains why it skips a node that %s",
     async ([, { edits, says }], { sandbox }) => {

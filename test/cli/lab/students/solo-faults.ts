@@ -268,6 +268,17 @@ export const BREAKDOWNS: Record<string, { readonly edits: readonly Edit[]; reado
     ],
     says: /may be deadlocked/,
   },
+  "prints an error and then hangs": {
+    edits: [
+      first(
+        VOTE_HANDLER,
+        'if request["term"] < self.term:',
+        '    print("KeyError: old", flush=True)',
+        "    threading.Event().wait()",
+      ),
+    ],
+    says: /no response.*It printed: KeyError: old/,
+  },
   "never restarts its timer as a follower": {
     edits: [["        prev, entries =", '        self.deadline = float("inf")\n        prev, entries =']],
     says: /Check that its election timer runs again/,
