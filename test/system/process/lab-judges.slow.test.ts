@@ -7,6 +7,10 @@ const PROGRAMS = {
   Python: `python3 '${join(CHECKOUT, "test/cli/lab/node.py")}' --id {id} --port {port} --peers {peers} --dir {dir}`,
   JavaScript: `'${PINNED_NODE}' '${join(CHECKOUT, "test/cli/lab/node.js")}' --id {id} --port {port} --peers {addresses} --dir {dir}`,
 };
+const UNKNOWN_FIELDS: Record<string, string> = {
+  Python: "fields first, before",
+  JavaScript: "field committed",
+};
 
 const BUGS = [
   ["double-vote", "one-leader", /^two leaders in term \d+: [ABC] at [\d.]+ s, [ABC] at [\d.]+ s$/],
@@ -21,13 +25,11 @@ const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
 describe.concurrent.for(Object.entries(PROGRAMS))(
   "the lab checks a program in %s",
   { timeout: 180_000 },
-  ([, program]) => {
+  ([language, program]) => {
     test("the lab passes a correct program", rounds, async ({ sandbox }) => {
       const { code, summary, notes, scenarios } = await labRun(sandbox, "--cmd", program);
       expect(scenarios[11]!.sentences).toEqual([
-        expect.stringMatching(
-          /^Skipped because AppendEntries has no prevLogIndex, and the lab does not understand the fields? (first|committed)/,
-        ),
+        `Skipped because AppendEntries has no prevLogIndex, and the lab does not understand the ${UNKNOWN_FIELDS[language]} of AppendEntries.`,
       ]);
       expect({ code, summary, notes }).toEqual({
         code: 0,

@@ -22,17 +22,18 @@ test("three example hosts keep a write through kill -9 of the leader, and of all
       const { status, text } = await call(url, init);
       return status < 500 && text;
     });
+  const command = async (cmd: string) =>
+    JSON.parse(await answer(`${urls[0]}/command`, { method: "POST", body: JSON.stringify({ cmd }) }));
 
   const nodes = startAll();
-  const { leader } = JSON.parse(
-    await answer(`${urls[0]}/command`, { method: "POST", body: '{"cmd":"SET x=5"}' }),
-  );
+  await command("SET x=5");
   // Two nodes can bootstrap the cluster, and it survives a crash only once the third has joined.
   for (const url of urls) expect(await answer(`${url}/v1/kv/x?raw`)).toBe("5");
+  const { leader } = await command("SET y=6");
   const at = IDS.indexOf(leader);
   nodes[at]!.signal("SIGKILL");
   await nodes[at]!.ended();
-  expect(await answer(`${urls[(at + 1) % IDS.length]}/v1/kv/x?raw`)).toBe("5");
+  expect(await answer(`${urls[(at + 1) % IDS.length]}/v1/kv/y?raw`)).toBe("6");
 
   for (const node of nodes.toSpliced(at, 1)) node.signal("SIGKILL");
   await Promise.all(nodes.map((node) => node.ended()));
