@@ -7,9 +7,10 @@ const PROGRAMS = {
   Python: `python3 '${join(CHECKOUT, "test/cli/lab/node.py")}' --id {id} --port {port} --peers {peers} --dir {dir}`,
   JavaScript: `'${PINNED_NODE}' '${join(CHECKOUT, "test/cli/lab/node.js")}' --id {id} --port {port} --peers {addresses} --dir {dir}`,
 };
+/** `shared` and `before` are named only if the second write reaches the current follower before the lagging one. */
 const UNKNOWN_FIELDS: Record<string, string> = {
   Python: "fields first, before",
-  JavaScript: "field committed",
+  JavaScript: "(field|fields shared, before,) committed",
 };
 
 const BUGS = [
@@ -29,7 +30,9 @@ describe.concurrent.for(Object.entries(PROGRAMS))(
     test("the lab passes a correct program", rounds, async ({ sandbox }) => {
       const { code, summary, notes, scenarios } = await labRun(sandbox, "--cmd", program);
       expect(scenarios[11]!.sentences).toEqual([
-        `Skipped because AppendEntries has no prevLogIndex, and the lab does not understand the ${UNKNOWN_FIELDS[language]} of AppendEntries.`,
+        expect.stringMatching(
+          `^Skipped because AppendEntries has no prevLogIndex, and the lab does not understand the ${UNKNOWN_FIELDS[language]} of AppendEntries.$`,
+        ),
       ]);
       expect({ code, summary, notes }).toEqual({
         code: 0,
