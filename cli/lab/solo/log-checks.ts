@@ -45,7 +45,7 @@ async function needVoteForShorterLog(log: SoloLog): Promise<void> {
   log.submit("y");
   const endMs = performance.now() + WRITE_MS;
   await node.moreCalls(B, WRITE_ROUNDS);
-  while (!((await log.has("x")) && (await log.has("y")))) {
+  while (!(await log.has("y"))) {
     need(performance.now() < endMs, "A accepts only one write at a time");
     await node.moreCalls(B, 1);
   }

@@ -61,6 +61,7 @@ describe.concurrent("the lab, playing a node's peers,", { timeout: 180_000 }, ()
 
   test.for(SOLO)(
     "confirms $name once its hint has been applied to the letter",
+    rounds,
     async ({ name }, { sandbox }) => {
       const { rule, edits, repair } = Object.values(SOLO_FAULTS).find(
         (fault) => fault.rule === name && fault.repair,
@@ -71,18 +72,22 @@ describe.concurrent("the lab, playing a node's peers,", { timeout: 180_000 }, ()
     },
   );
 
-  test("does not blame the vote of a node that adopts no term from AppendEntries", async ({ sandbox }) => {
-    const run = await judge(
-      sandbox,
-      "lab",
-      BROKEN_RULES["term-from-append"],
-      "--scenarios",
-      "11",
-      "--patience",
-      "6",
-    );
-    expect(run.failure?.rules ?? [], said(run)).not.toContain("refuses-old-candidate");
-  });
+  test(
+    "does not blame the vote of a node that adopts no term from AppendEntries",
+    rounds,
+    async ({ sandbox }) => {
+      const run = await judge(
+        sandbox,
+        "lab",
+        BROKEN_RULES["term-from-append"],
+        "--scenarios",
+        "11",
+        "--patience",
+        "6",
+      );
+      expect(run.failure?.rules ?? [], said(run)).not.toContain("refuses-old-candidate");
+    },
+  );
 
   test.for([
     [
@@ -134,13 +139,14 @@ describe.concurrent("the lab, playing a node's peers,", { timeout: 180_000 }, ()
 
   test.for(Object.entries(BREAKDOWNS))(
     "explains why it skips a node that %s",
+    rounds,
     async ([, { edits, says }], { sandbox }) => {
       const run = await judge(sandbox, "lab", edits, "--scenarios", "11", "--patience", "4");
       expect(said(run)).toMatch(says);
     },
   );
 
-  test("gives each broken rule a section, which begins with a fresh node", async ({ sandbox }) => {
+  test("gives each broken rule a section, which begins with a fresh node", rounds, async ({ sandbox }) => {
     const edits = [...BROKEN_RULES["refuses-old-candidate"], ...BROKEN_RULES["saves-vote"]];
     const { markdown } = await judge(sandbox, "lab", edits, "--scenarios", "10,11");
     const [, old, saved] = markdown.split("\n### Broken rule: ");
@@ -189,6 +195,7 @@ describe.concurrent("the lab, playing a node's peers,", { timeout: 180_000 }, ()
 
   test.for(["keeps-matching", "appends-once", "counts-sent"] as const)(
     "names %s in a program that sets nextIndex after its no-op",
+    rounds,
     async (name, { sandbox }) => {
       const run = await judge(sandbox, "lab", [...BROKEN_RULES[name], NO_OP], "--scenarios", "12");
       expect(run.failure?.rules).toEqual([name]);
