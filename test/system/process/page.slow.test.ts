@@ -61,6 +61,8 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     ] as const) {
       await seen.press(`Crash ${id}`);
       await seen.shows(title);
+      // The old success disappears at once, although the leader steps down only later.
+      if (id === "B") expect(await seen.page.innerText("main")).not.toContain("committed SET x=5");
       const box = `getComputedStyle(document.querySelector(".margin")).backgroundColor`;
       expect(await seen.page.evaluate(box)).toBe(color);
       for (const theme of ["Dark", "Light"]) {
