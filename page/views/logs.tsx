@@ -53,18 +53,25 @@ export function Logs({
   );
   const wanted = isDense ? WIDTHS.dense : Math.min(longest, CHARACTERS.max) * WIDTHS.character + WIDTHS.frame;
   const lastLayout = useRef("");
-  // The room also changes with the window and with the nodes' buttons, so it is measured after every render.
-  useLayoutEffect(() => {
+  const fitColumns = () => {
     const wide = box.current!;
     const log = wide.querySelector<HTMLElement>(".log");
     const left = log === null ? 0 : log.offsetLeft - wide.offsetLeft;
     const width = columnWidth(wide.clientWidth - left, wanted);
-    if (lastLayout.current === `${end} ${left} ${width}`) return;
-    lastLayout.current = `${end} ${left} ${width}`;
+    const layout = `${end} ${left} ${width} ${wide.clientWidth}`;
+    if (lastLayout.current === layout) return;
+    lastLayout.current = layout;
     wide.style.setProperty("--log-left", `${left}px`);
     wide.style.setProperty("--column", `${width}px`);
     // Scroll to the newest entry, unless the user has scrolled back.
     if (isAtEnd.current) wide.scrollTo({ left: wide.scrollWidth });
+  };
+  // The room changes with the nodes' buttons and with the window. A resize must be handled before the scroll events of its
+  // frame, or `onScroll` would conclude from the narrower box that the user has scrolled back.
+  useLayoutEffect(() => {
+    fitColumns();
+    addEventListener("resize", fitColumns);
+    return () => removeEventListener("resize", fitColumns);
   });
   const onScroll = () => {
     const { scrollLeft, clientWidth, scrollWidth } = box.current!;

@@ -39,6 +39,37 @@ describe.skipIf(CHROMIUM === null)("the logs of the web UI", () => {
     await seen.page.locator(".behind").waitFor({ state: "detached" });
   });
 
+  test("the logs follow the newest entry when the window is resized, unless the user has scrolled back", async ({
+    sandbox,
+  }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
+    const client = createClient({ nodes: urls });
+    for (let count = 0; count < 30; count++) await client.put("x", String(count));
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    await seen.shows("Commit 29", "Node A");
+    const onLogs = (code: string) =>
+      seen.page.evaluate(`{ const box = document.querySelector(".wide"); ${code} }`);
+    const pixelsFromEnd = () => onLogs("box.scrollWidth - box.clientWidth - box.scrollLeft");
+
+    // Scroll events arrive a frame late. Moving by a pixel in every frame makes one arrive just after each resize.
+    await onLogs(`const move = (by) => {
+      box.scrollBy(by, 0);
+      window.nextMove = requestAnimationFrame(() => move(-by));
+    };
+    move(-1);`);
+    for (const { name, viewport } of SIZES) {
+      await seen.page.setViewportSize(viewport);
+      await expect.poll(pixelsFromEnd, { message: name, timeout: 10_000 }).toBeLessThan(5);
+    }
+    await seen.page.evaluate("cancelAnimationFrame(nextMove)");
+
+    await onLogs(`box.scrollTo(0, 0); new Promise((resolve) => requestAnimationFrame(resolve));`);
+    await seen.page.setViewportSize(SIZES[0]!.viewport);
+    await client.put("x", "30");
+    await seen.shows("Commit 30", "Node A");
+    expect(await onLogs("box.scrollLeft")).toBe(0);
+  });
+
   test("an entry shows its lock or its whole key, and that the key expires", async ({ sandbox }) => {
     const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
     const client = createClient({ nodes: urls });
