@@ -15,14 +15,17 @@ async function timerThenIo(): Promise<void> {
   await new Response("x").text();
 }
 
-/** Returns how far the clock advanced during sliced work, and whether a timer that was pending at its start has fired. */
-async function slice(pause: () => Promise<unknown>) {
+/**
+ * Returns how far the clock advanced during sliced work, and whether a timer that was pending at its start has fired.
+ * After `SLICES` slices, the work goes on until the timer fires or `maxSlices` is reached.
+ */
+async function slice(pause: () => Promise<unknown>, maxSlices = SLICES) {
   // Begin in a timer's callback, because the clock may advance before the first one runs.
   await after(0);
   const startedAt = Date.now();
   let hasFired = false;
   const timer = setTimeout(() => (hasFired = true), 5);
-  for (let count = 0; count < SLICES; count++) await pause();
+  for (let count = 0; count < (hasFired ? SLICES : maxSlices); count++) await pause();
   clearTimeout(timer);
   return { advancedMs: Date.now() - startedAt, hasFired };
 }
@@ -37,7 +40,8 @@ const probes: Record<string, (query: URLSearchParams, env: Env) => unknown> = {
       await after(0);
       for (let count = 0; count < 1000; count++) await Promise.resolve();
     }),
-  io: () => slice(timerThenIo),
+  // A fast machine runs `SLICES` slices before the timer is due.
+  io: () => slice(timerThenIo, 100 * SLICES),
   burst: () => Promise.all(Array.from({ length: SLICES }, () => after(0))).then(({ length }) => length),
   handler: () => ({ inside: runDeterministically(null, readClocks), after: readClocks() }),
   visits: () => ++visits,
