@@ -29,6 +29,8 @@ export class MajorityWatch {
   readonly #rollbackDetector: RollbackDetector;
   /** When to report next; null while there is a leader, or this node looks for none. */
   #reportAt: number | null = null;
+  /** Whether the current search for a leader has been reported. */
+  #hasReported = false;
 
   constructor(
     context: MajorityWatchContext,
@@ -45,7 +47,10 @@ export class MajorityWatch {
   /** Logs the missing peers if a report is due. Must be called in every turn of the loop. */
   poll(now: number): void {
     if (!this.#isLeaderless()) {
+      // A hibernating node may give up before its first report, and it runs no turns after that.
+      if (this.#reportAt !== null && !this.#hasReported && this.#context.raft.hasGivenUp) this.#report();
       this.#reportAt = null;
+      this.#hasReported = false;
       return;
     }
     // Wait at least two election timeouts before the first report: one to notice that the leader is gone, and one to elect
@@ -56,6 +61,11 @@ export class MajorityWatch {
     this.#reportAt += REPORT_EVERY_MS;
     // After a pause of the process, the missed reports are skipped.
     if (this.#reportAt <= now) this.#reportAt = now + REPORT_EVERY_MS;
+    this.#report();
+  }
+
+  #report(): void {
+    this.#hasReported = true;
     const { neverFounds } = this.#context.options;
     // A joining node requests no votes, so its report says instead that no leader has added it.
     const fallback = neverFounds && this.#directory.clusterId === null ? NOT_ADDED : NO_VOTE;
