@@ -47,8 +47,10 @@ export class MajorityWatch {
   /** Logs the missing peers if a report is due. Must be called in every turn of the loop. */
   poll(now: number): void {
     if (!this.#isLeaderless()) {
-      // A hibernating node may give up before its first report, and it runs no turns after that.
-      if (this.#reportAt !== null && !this.#hasReported && this.#context.raft.hasGivenUp) this.#report();
+      // A hibernating node may give up before its first report, and it runs no turns after that. It names only the peers whose
+      // RPCs have failed, because an RPC to any other may still time out.
+      if (this.#reportAt !== null && !this.#hasReported && this.#context.raft.hasGivenUp)
+        this.#report(this.#unreached() ?? []);
       this.#reportAt = null;
       this.#hasReported = false;
       return;
@@ -61,16 +63,16 @@ export class MajorityWatch {
     this.#reportAt += REPORT_EVERY_MS;
     // After a pause of the process, the missed reports are skipped.
     if (this.#reportAt <= now) this.#reportAt = now + REPORT_EVERY_MS;
-    this.#report();
-  }
-
-  #report(): void {
-    this.#hasReported = true;
     const { neverFounds } = this.#context.options;
     // A joining node requests no votes, so its report says instead that no leader has added it.
     const fallback = neverFounds && this.#directory.clusterId === null ? NOT_ADDED : NO_VOTE;
     const awaited =
       this.#unreached() ?? this.#others().map((peer) => ({ ...peer, problem: peer.problem ?? fallback }));
+    this.#report(awaited);
+  }
+
+  #report(awaited: readonly AwaitedPeer[]): void {
+    this.#hasReported = true;
     if (awaited.length > 0) this.#context.reporter.report({ type: "no-majority", peers: awaited });
   }
 
