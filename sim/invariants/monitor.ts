@@ -26,7 +26,7 @@ import { Violation } from "./violation.ts";
  */
 const refusalsOfChanges = ["removed", "join-refused", "not-a-member"];
 const refusalsAtReusedAddress = ["wrong-id", "two-ids-at-one-address"];
-const levelBeforeChanges = `level ${LEVEL_WITH_GROUPS}, this cluster is at level ${LEVEL_WITH_CHANGES}`;
+const levelBeforeChanges = `level ${LEVEL_WITH_GROUPS}, but this cluster is at level ${LEVEL_WITH_CHANGES}`;
 const refusalsOfNamesakes = ["wrong-store", "duplicate-id"];
 
 /** The names under which events are counted. */

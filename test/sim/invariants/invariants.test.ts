@@ -1,4 +1,6 @@
 import { describe, expect, test } from "vitest";
+import { peerReleaseRefusal } from "../../../shared/node/peers/identity/peer-refusals.ts";
+import { LEVEL_WITH_CHANGES, LEVEL_WITH_GROUPS } from "../../../shared/raft/level.ts";
 import type { DiskContent } from "../../../sim/cluster/observed-disk.ts";
 import { Counts } from "../../../sim/counts.ts";
 import { Monitor } from "../../../sim/invariants/monitor.ts";
@@ -297,4 +299,17 @@ describe("identity and the node", () => {
     }
     expect(found).toBeUndefined();
   });
+});
+
+test("`nobody-is-refused` accepts the refusal of an earlier release only if one has run", () => {
+  const peer = { id: "B", level: LEVEL_WITH_GROUPS } as Parameters<typeof peerReleaseRefusal>[0];
+  const { code, message } = peerReleaseRefusal(peer, null, LEVEL_WITH_CHANGES);
+  const refuse = (hasEarlierProgram: boolean) =>
+    watch((monitor) => {
+      started(monitor, {});
+      monitor.hasEarlierProgram = () => hasEarlierProgram;
+      trace(monitor, "A", { type: "refused", peer: "B", address: null, code, message });
+    });
+  expect(refuse(true)).toBeUndefined();
+  expect(refuse(false)).toBe("nobody-is-refused");
 });
