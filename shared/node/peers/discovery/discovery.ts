@@ -68,6 +68,7 @@ export class Discovery {
     if (this.#own.mustAskAgain || (this.#own.isLearner && this.#options.hasLeader?.() === false))
       for (const { address } of [...this.#known.peers(), ...this.#list.others])
         if (!addresses.includes(address)) addresses.push(address);
+    // Do not keep asking at a moved peer's new address. If another cluster took it over, that would be a request to join it.
     this.#known.moved.addAddressesToAsk(addresses);
     if (this.#own.clusterId === null || trustsLog) return addresses;
     for (const { id } of this.#unrecorded) {
@@ -80,8 +81,10 @@ export class Discovery {
   /** Whether this node or the peer at this peer list address still waits to be added to the other's cluster. */
   #isUnclaimed(listed: ListedAddress): boolean {
     if (listed.found === null) return false;
-    // If the peer is in a cluster and this node is not, keep contacting the peer until this node is added or rejected.
-    if (this.#known.configuration === null) return this.#own.clusterId === null && listed.clusterId !== null;
+    // Keep contacting a peer that is in a cluster until this node is added or rejected. A joining node does so even before
+    // the peer has a cluster, because no initial member will contact it.
+    const waitsToJoin = listed.clusterId !== null || this.#options.neverFounds === true;
+    if (this.#known.configuration === null) return this.#own.clusterId === null && waitsToJoin;
     return findNode(this.#known.configuration, listed.found.id) === undefined;
   }
 
