@@ -189,7 +189,8 @@ export class StatusReader {
     return { healthy: true, ...disk, ...(warning !== null && { warning }) };
   }
 
-  metrics(): readonly Metric[] {
+  /** The caller supplies `isHealthy`, because `health` reads the log, which a snapshot may have replaced. */
+  metrics(isHealthy: boolean): readonly Metric[] {
     const { applier, log, reporter, slowDisk, view } = this.#context;
     const space = this.#space();
     const { commands, reads, blockingQueries } = this.#clients;
@@ -198,7 +199,7 @@ export class StatusReader {
       gauge("term", "Current term.", view.term),
       gauge("is_leader", "1 if this node is the leader, 0 otherwise.", view.role === "Leader" ? 1 : 0),
       gauge("has_leader", "1 when a leader is known.", view.leader === null ? 0 : 1),
-      gauge("healthy", "1 when /health returns 200.", this.health().healthy ? 1 : 0),
+      gauge("healthy", "1 when /health returns 200.", isHealthy ? 1 : 0),
       gauge("quiet", "1 while the cluster is quiesced.", view.quiet ? 1 : 0),
       gauge("last_index", "Raft index of the newest entry.", view.lastIndex),
       gauge("durable_index", "Raft index up to which the log is durable on this node.", view.durableIndex),
