@@ -18,7 +18,7 @@ import { COMMANDS, dueTimeOf, readRegisters, stateOf } from "./programs.ts";
 
 /** The faults that can be injected into the `alarm` handler. */
 export const ALARM_FAULTS = ["throw", "leave the time", "are slow", "hang", "die"] as const;
-const SHARE_OF_FAULTS = 0.35;
+const SHARE_OF_FAULTS = 0.6;
 
 /**
  * Virtual time limit for all pending alarms to fire after fault injection has ended. It is long, because an alarm whose
@@ -43,7 +43,11 @@ export class ObjectScenario implements WorkloadScenario {
 
   constructor(random: Random) {
     this.#random = random;
-    this.#settings = { throwRate: random.pick([0.02, 0.15]), timerRate: random.pick([0.05, 0.4]) };
+    this.#settings = {
+      throwRate: random.pick([0.02, 0.15]),
+      timerRate: random.pick([0.05, 0.4, 0.6, 0.6]),
+      maxTimerMs: random.pick([100, 400, 2500]),
+    };
     this.#deployments = new Deployments(random.fork("deployments"), this.#settings);
     this.registers = {
       name: "an object",

@@ -43,9 +43,9 @@ export interface ProgramSettings {
   throwRate: number;
   /** The share of the swaps that set or clear a timer. */
   timerRate: number;
+  /** The longest delay of such a timer. */
+  maxTimerMs: number;
 }
-
-const MAX_TIMER_MS = 2500;
 
 const LEGACY = defineStateMachine({
   initial: (): State => ({ values: new Map() }),
@@ -99,8 +99,8 @@ function defineRelease(release: number, hasLegacy: boolean, settings: ProgramSet
           if (Math.random() < 0.2) state.timers!.delete(key);
           else
             state
-              .timers!.set(crypto.randomUUID()[0]!, Date.now() + Math.random() * MAX_TIMER_MS)
-              .set(key, Date.now() + MAX_TIMER_MS);
+              .timers!.set(crypto.randomUUID()[0]!, Date.now() + Math.random() * settings.maxTimerMs)
+              .set(key, Date.now() + settings.maxTimerMs);
         }
         if (Math.random() < settings.throwRate)
           throw Math.random() < 0.5
@@ -123,7 +123,7 @@ function defineRelease(release: number, hasLegacy: boolean, settings: ProgramSet
 }
 
 /** The command encoders, which are the same for all releases. */
-export const { commands: COMMANDS } = defineRelease(1, false, { throwRate: 0, timerRate: 0 });
+export const { commands: COMMANDS } = defineRelease(1, false, { throwRate: 0, timerRate: 0, maxTimerMs: 0 });
 
 export function createRelease(release: number, hasLegacy: boolean, settings: ProgramSettings): StateMachine {
   return (release === 0 ? LEGACY : defineRelease(release, hasLegacy, settings)).create();
