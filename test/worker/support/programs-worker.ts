@@ -14,16 +14,21 @@ import { observed } from "./object-events.ts";
  * Miniflare.
  */
 
-/** Clears the time only if it is due, because a command may have set a later time since the alarm began to run. */
-function expire(state: { at: number | null }): void {
-  if (state.at !== null && state.at <= Date.now()) state.at = null;
+/** Ignores a time that is not the latest, because a request that has timed out can still be applied after a newer one. */
+function set(state: { at: number | null; latest: number }, at: number): void {
+  if (at > state.latest) Object.assign(state, { at, latest: at });
+}
+
+/** Clears the time only if it was due when the alarm began to run, because a command may have set a later time since. */
+function expire(state: { at: number | null }, rungAt: number): void {
+  if (state.at !== null && state.at <= rungAt) state.at = null;
 }
 
 const first = defineObject({
-  initial: () => ({ ids: [] as number[], at: null as number | null }),
+  initial: () => ({ ids: [] as number[], at: null as number | null, latest: 0 }),
   commands: {
     add: (state, id: number) => state.ids.push(id),
-    set: (state, at: number | null) => void Object.assign(state, { at }),
+    set,
     expire,
   },
   reads: { ids: (state) => state.ids, at: (state) => state.at },
@@ -32,10 +37,10 @@ const first = defineObject({
 
 /** A second release of the program, with a different handler and a different shape of state. */
 const second = defineObject({
-  initial: () => ({ added: new Map<number, number>(), at: null as number | null }),
+  initial: () => ({ added: new Map<number, number>(), at: null as number | null, latest: 0 }),
   commands: {
     add: (state, id: number) => state.added.set(id, Math.random()).size,
-    set: (state, at: number | null) => void Object.assign(state, { at }),
+    set,
     expire,
   },
   reads: { ids: (state) => [...state.added.keys()], at: (state) => state.at },
@@ -53,9 +58,10 @@ const second = defineObject({
 
 const rung: Record<string, number[]> = {};
 
-async function onAlarm(group: { expire(): Promise<unknown> }, name: string): Promise<void> {
-  rung[name] = [...(rung[name] ?? []), Date.now()];
-  await group.expire();
+async function onAlarm(group: { expire(rungAt: number): Promise<unknown> }, name: string): Promise<void> {
+  const rungAt = Date.now();
+  rung[name] = [...(rung[name] ?? []), rungAt];
+  await group.expire(rungAt);
 }
 
 const programs = {
@@ -84,7 +90,7 @@ export const RaftGroup = new Proxy(classes.first, {
 
 export class RaftObject extends createRaftObject(DurableObject, {
   stateMachine: () => first.create(),
-  alarm: (node) => onAlarm({ expire: () => node.execute(first.commands.expire()) }, "cluster"),
+  alarm: (node) => onAlarm({ expire: (rungAt) => node.execute(first.commands.expire(rungAt)) }, "cluster"),
 }) {}
 
 const cluster = createRaftWorker();
