@@ -77,7 +77,7 @@ export const CHECKS = {
   pending: ["not-a-member", "unfit-program", "program-too-old"],
   /**
    * The conditions that reject the retry of an applied write. The retry only looks up the stored result, which works even on
-   * a node that is stopping or has an outdated program. So only doubts about the local data count.
+   * a node that is still draining or has an outdated program. So only doubts about the local data count.
    */
   repeat: ["quarantined", "contradicted", "diverged"],
   /**
