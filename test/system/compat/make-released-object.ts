@@ -19,6 +19,7 @@ const WRITERS: Record<ObjectFormat, ReleaseName> = {
   "8-0.9": "0.9",
   "8-0.10": "0.10",
   "8-0.11": "0.11",
+  "8-0.12": "0.12",
 };
 
 /**

@@ -17,17 +17,29 @@ export const FORMATS = [
   "7-0.9",
   "7-0.10",
   "7-0.11",
+  "7-0.12",
   9,
   "9-0.7",
   "9-0.8",
   "9-0.9",
   "9-0.10",
   "9-0.11",
+  "9-0.12",
 ] as const;
 export type Format = (typeof FORMATS)[number];
 
 /** Only `defineObject` uses format 8, so these fixtures hold no key-value store. Release 0.4 wrote the oldest. */
-export const OBJECT_FORMATS = [8, "8-0.5", "8-0.6", "8-0.7", "8-0.8", "8-0.9", "8-0.10", "8-0.11"] as const;
+export const OBJECT_FORMATS = [
+  8,
+  "8-0.5",
+  "8-0.6",
+  "8-0.7",
+  "8-0.8",
+  "8-0.9",
+  "8-0.10",
+  "8-0.11",
+  "8-0.12",
+] as const;
 export type ObjectFormat = (typeof OBJECT_FORMATS)[number];
 
 /** The earliest moment in the fixtures of format 9. It lies in the year 2200, so that no key expires during a test. */
@@ -58,12 +70,14 @@ export const BACKUP_FORMATS: readonly Format[] = [
   "7-0.9",
   "7-0.10",
   "7-0.11",
+  "7-0.12",
   9,
   "9-0.7",
   "9-0.8",
   "9-0.9",
   "9-0.10",
   "9-0.11",
+  "9-0.12",
 ];
 
 /**
