@@ -33,6 +33,7 @@ export function testContents(project: () => Project): void {
   test("the package contains only runtime files, types, documentation and the start script for a class", () => {
     const places = new Set(files().map((file) => file.replace(/\/.*/, "/")));
     expect([...places].sort()).toEqual([
+      "CHANGELOG.md",
       "LICENSE",
       "README.md",
       "bin/",
