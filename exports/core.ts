@@ -5,9 +5,7 @@
  * @module raft-lite/core
  */
 
-export { InvariantViolation } from "../shared/errors.ts";
 export type { RaftSettings } from "../shared/raft/core.ts";
-export { defaultLimits } from "../shared/raft/core.ts";
 export type { RestoredState } from "../shared/raft/raft.ts";
 export { Raft } from "../shared/raft/raft.ts";
 export type {

@@ -9,5 +9,3 @@ export type { StoreReader } from "../shared/http/context.ts";
 export { createHandler } from "../shared/http/handler.ts";
 export type { HandlerOptions, OwnRoutes } from "../shared/http/handler-options.ts";
 export type { HttpHost } from "../shared/http/host.ts";
-export { webHost } from "../shared/http/host.ts";
-export { CLIENT_BODY_LIMIT_BYTES, RAFT_BODY_LIMIT_BYTES } from "../shared/http/limits.ts";

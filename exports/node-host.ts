@@ -9,6 +9,5 @@ export { startNode } from "../ec2-node/start-node.ts";
 export type { StartNodeOptions } from "../ec2-node/start-node-options.ts";
 export type { TlsSettings } from "../ec2-node/tls/settings.ts";
 export type { Timings } from "../shared/node/defaults.ts";
-export { defaultTimings, labTimings } from "../shared/node/defaults.ts";
 export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
-export { KeyValueStore } from "../shared/store/key-value-store.ts";
+export type { KeyValueStore } from "../shared/store/key-value-store.ts";

@@ -5,7 +5,6 @@
  * @module raft-lite/node
  */
 
-export { InvariantViolation, RaftLiteError } from "../shared/errors.ts";
 export type {
   CommandOutcome,
   ExchangeReply,
@@ -23,12 +22,10 @@ export type {
   WaitOptions,
 } from "../shared/node/api.ts";
 export type { Timings } from "../shared/node/defaults.ts";
-export { defaultTimings, labTimings } from "../shared/node/defaults.ts";
+export { defaultTimings } from "../shared/node/defaults.ts";
 export { RaftNode } from "../shared/node/node.ts";
 export type { ListedPeer, NodeOptions } from "../shared/node/node-options.ts";
 export type { NodeEvent, NodeEventSink, NodeTrace } from "../shared/node/observe/events.ts";
-export type { LogLinesOptions } from "../shared/node/observe/log-lines.ts";
-export { LogLines } from "../shared/node/observe/log-lines.ts";
 export type { Metric, MetricFamily } from "../shared/node/observe/metrics.ts";
 export type { NodeRecorder } from "../shared/node/observe/recorder.ts";
 export type {
@@ -41,23 +38,9 @@ export type {
   TransportReply,
 } from "../shared/node/ports.ts";
 export { TransportError } from "../shared/node/ports.ts";
-export { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 export type { Command, TextCommand } from "../shared/node/state-machine/command.ts";
 export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
-export type {
-  CommandHandler,
-  CommandMakers,
-  DefinedStateMachine,
-  MemoryStateMachine,
-  NewerCommand,
-  ReadHandler,
-  ReadMakers,
-  StateMachineDefinition,
-} from "../shared/programs/define-state-machine.ts";
-export { defineStateMachine } from "../shared/programs/define-state-machine.ts";
-export type { CommandMoment, Moment } from "../shared/programs/deterministic-run.ts";
 export type { Refusal } from "../shared/protocol/refusal.ts";
-export { isRefusal, refusal, refusalError } from "../shared/protocol/refusal.ts";
+export { refusal } from "../shared/protocol/refusal.ts";
 export type { LogEntry, Origin, Payload } from "../shared/storage/entry.ts";
-export { TEXT_SCHEMA } from "../shared/storage/entry.ts";
 export type { DurableStorage } from "../shared/storage/port.ts";

@@ -14,15 +14,12 @@ export type {
   ReadingNode,
   Stage,
 } from "../sim/checkers/history.ts";
-export type { Call, Model, Refutation } from "../sim/checkers/linearizability.ts";
-export { refute } from "../sim/checkers/linearizability.ts";
-export { Recordings } from "../sim/checkers/recordings.ts";
+export type { Recordings } from "../sim/checkers/recordings.ts";
 export type { SequentialModel } from "../sim/checkers/sequential-model.ts";
 export { refuteHistory } from "../sim/checkers/sequential-model.ts";
 export type { Counts } from "../sim/counts.ts";
 export type { CommittedLog } from "../sim/invariants/committed-log.ts";
-export type { InvariantName } from "../sim/invariants/violation.ts";
-export { invariantNames, Violation } from "../sim/invariants/violation.ts";
+export type { InvariantName, Violation } from "../sim/invariants/violation.ts";
 export { Random } from "../sim/random.ts";
 export type { SimulationOptions, SimulationReport } from "../sim/simulate.ts";
 export { simulate } from "../sim/simulate.ts";

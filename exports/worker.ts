@@ -6,7 +6,7 @@
  */
 
 export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
-export { KeyValueStore } from "../shared/store/key-value-store.ts";
+export type { KeyValueStore } from "../shared/store/key-value-store.ts";
 export type { Settings } from "../worker/config/settings.ts";
 export type {
   RaftObject,

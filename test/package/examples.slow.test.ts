@@ -2,8 +2,8 @@ import { describe, expect, test } from "vitest";
 import type { State } from "../../examples/tally.ts";
 import { definition } from "../../examples/tally.ts";
 import { trySeed } from "../../examples/tally-judge.ts";
+import type { MemoryStateMachine } from "../../exports/main.ts";
 import { defineStateMachine } from "../../exports/main.ts";
-import type { MemoryStateMachine } from "../../exports/node.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 
 type Machine = MemoryStateMachine<State>;

@@ -1,9 +1,10 @@
 import { scheduler } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Lock } from "../../../exports/client.ts";
-import { Client, UnknownOutcomeError } from "../../../exports/client.ts";
+import { UnknownOutcomeError } from "../../../exports/client.ts";
 import type { TestStore } from "../../../exports/testing.ts";
 import { createTestStore } from "../../../exports/testing.ts";
+import { Client } from "../../../shared/client/client.ts";
 
 const TIMERS = {
   "real timers": () => undefined,
