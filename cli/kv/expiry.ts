@@ -1,4 +1,3 @@
-import { ClientError } from "../../shared/client/errors.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { expiryDurationMs } from "../../shared/http/expiry-duration.ts";
 import { isExpireInMs, MIN_EXPIRE_IN_MS } from "../../shared/protocol/expiry.ts";
@@ -11,17 +10,4 @@ export function readExpireIn(flag: string, text: string): number {
   if (ms === null) throw wrong("is not a valid duration; use a value such as 30s, 5m, 1h30m or 7d");
   if (isExpireInMs(ms)) return ms;
   throw wrong(ms < MIN_EXPIRE_IN_MS ? "is shorter than 1s" : "is longer than 10 years (3650d)");
-}
-
-/**
- * Adds the remedy to the error of an expiring put that the cluster is too old for, and throws the error. A node of an
- * earlier release does not know `putExpiring`, and answers `bad-field`.
- */
-export function explainOlderMembers(error: unknown): never {
-  if (!(error instanceof ClientError) || !["older-members", "bad-field"].includes(error.code)) throw error;
-  const advice =
-    "Expiring keys require release 0.6 or later on every member. If `raft-lite members` shows members that are older or " +
-    "down, upgrade or start them, then run the command again";
-  const { code, message, outcome, status } = error;
-  throw new ClientError(code, `${message}. ${advice}`, outcome, { status, cause: error });
 }

@@ -73,7 +73,7 @@ function readVariables(command: Command): void {
   );
   for (const option of fromVariables(command))
     if (CONFLICTS[option.attributeName() as keyof GivenFlags]?.(typed, all)) unset(option);
-  // Release 0.11 ignored RAFT_LOG_LEVEL, so a value that was meant for another program must not stop the node.
+  // A RAFT_LOG_LEVEL that was meant for another program must not stop the node.
   const level = fromVariables(command).find(({ long }) => long === "--log-level");
   if (level !== undefined && all.logLevel !== "info" && all.logLevel !== "notice") {
     warn(`RAFT_LOG_LEVEL is ${JSON.stringify(all.logLevel)}, and is ignored: set it to info or notice`);

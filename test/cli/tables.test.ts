@@ -129,15 +129,6 @@ describe("a quorum", () => {
     expect(assessCluster([leaderA(), said("D", { raft: { learner: true } }), away("B")]).quorum).toBe(false);
   });
 
-  test("the quorum is inferred from the followers if the leader does not report whether it can commit", () => {
-    const behind = { raft: { lacksEntries: true } };
-    expect(assessCluster([leaderA(), said("B", behind), said("C")]).quorum).toBe(true);
-    expect(assessCluster([leaderA(), said("B", behind), said("C", behind)])).toMatchObject({
-      quorum: false,
-      summary: "writes cannot commit: leader A cannot replicate to a majority; B, C must catch up first",
-    });
-  });
-
   test("the summary says whether a majority is down or has not elected a leader", () => {
     const alone = (id: string) => said(id, { leader: null });
     expect(assessCluster([alone("A"), away("B"), away("C")]).summary).toBe(

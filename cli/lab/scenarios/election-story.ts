@@ -6,8 +6,6 @@ import { IDS } from "../harness/harness.ts";
 /** How long to wait for a new leader's output about its election, which may arrive after /status already shows the new role. */
 const LINES_WITHIN_MS = 200;
 
-const BOOTSTRAP =
-  "All nodes had responded and none belonged to a cluster yet, so it requested votes without waiting for its election timeout.";
 /**
  * Reasons why Raft Lite campaigns before its election timeout. Each pair is a fragment of the node's log line and the
  * explanation for the report.
@@ -18,9 +16,10 @@ const EARLY_CAUSES = [
     "It found the old leader's port closed and requested votes without waiting for its election timeout.",
   ],
   ["hands over", "The old leader was shutting down and asked it to take over immediately."],
-  ["Bootstrapping a new cluster", BOOTSTRAP],
-  // The wording of releases up to 0.11, which `ec2 lab` may find on an instance.
-  ["No listed node has a cluster yet", BOOTSTRAP],
+  [
+    "Bootstrapping a new cluster",
+    "All nodes had responded and none belonged to a cluster yet, so it requested votes without waiting for its election timeout.",
+  ],
 ] as const;
 const TIMEOUT = "It received no heartbeat within its election timeout";
 const RANDOMIZED = ", which is randomized so that one node requests votes before the others";

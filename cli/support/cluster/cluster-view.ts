@@ -42,25 +42,11 @@ export function assessCluster(reports: readonly NodeReport[]): ClusterView {
   return { ...view, isUnknown: true, summary };
 }
 
-/**
- * Returns why writes cannot commit, or null. The leader reports this, and its followers repeat it. For older releases it is
- * inferred from the followers' lag.
- */
+/** Returns why writes cannot commit, or null. The leader reports this, and its followers repeat it. */
 function writeProblem(answers: readonly ReportedStatus[], leader: ReportedStatus | null): string | null {
-  if (leader?.writeProblem !== undefined) return leader.writeProblem;
+  if (leader !== null) return leader.writeProblem ?? null;
   const term = Math.max(...answers.map((status) => status.term));
-  const voters = answers.filter((status) => status.term === term && !status.isLearner);
-  const reported = answers.find((status) => status.term === term && status.writeProblem)?.writeProblem;
-  if (reported || leader === null) return reported ?? null;
-  const names = (nodes: readonly ReportedStatus[]) => [...new Set(nodes.map(({ node }) => node))];
-  const behind = names(voters.filter(({ lacksEntries }) => lacksEntries));
-  const able = leader.clusterSize - behind.length - leader.peers.filter(isDown).length;
-  if (behind.length === 0 || able > leader.clusterSize / 2) return null;
-  return `leader ${leader.node} cannot replicate to a majority; ${behind.join(", ")} must catch up first`;
-
-  function isDown({ id, problem }: ReportedStatus["peers"][number]): boolean {
-    return problem !== undefined && id !== null && !answers.some(({ node }) => node === id);
-  }
+  return answers.find((status) => status.term === term && status.writeProblem)?.writeProblem ?? null;
 }
 
 /**

@@ -26,7 +26,7 @@ export function isGivenServer(given: readonly string[], url: string): boolean {
   return given.some((one) => new URL(one).origin === origin);
 }
 
-/** Returns the relay at `url`, or null if no node responds there, or the node runs release 0.1, which cannot relay. */
+/** Returns the relay at `url`, or null if no node responds there or the node cannot relay. */
 export async function relayAt(url: string, request: JsonRequest): Promise<Relay | null> {
   const reply = await requestJson(`${url}/v1/observe`, request).catch(() => null);
   const { node, leader, workerPath } = fieldsOf(reply?.body);

@@ -1,8 +1,5 @@
 import { expect, test } from "vitest";
-import { putKey } from "../../../cli/kv/actions.ts";
 import { readExpireIn } from "../../../cli/kv/expiry.ts";
-import { importKeys } from "../../../cli/kv/import.ts";
-import { createCaller } from "../../../shared/client/caller.ts";
 
 test.each([
   ["1s", 1000],
@@ -29,25 +26,3 @@ test.each([
 ])("--ttl %j is refused with its cause", (text, cause) => {
   expect(() => readExpireIn("--ttl", text)).toThrow(new RegExp(`^--ttl: "${text}" .*${cause}`));
 });
-
-test.each([
-  ["older-members", 409],
-  ["bad-field", 400],
-])(
-  "`kv put` and `kv import` say what to do if the cluster refuses an expiry with %s",
-  async (code, status) => {
-    const caller = createCaller({
-      nodes: ["http://node.test"],
-      fetch: async ({ url }) =>
-        url.includes("/v1/txn")
-          ? Response.json({ Results: [] })
-          : Response.json({ code, detail: "refused", outcome: "none" }, { status }),
-    });
-    const put = { key: "a", value: new Uint8Array(), flags: 0n };
-    const advice = /require release 0\.6 .*upgrade or start them/;
-    await expect(putKey(caller, put, 5000)).rejects.toThrow(advice);
-    const imported = importKeys(caller, [{ ...put, expiresAt: Date.now() + 3_600_000 }], () => undefined);
-    await expect(imported).rejects.toThrow(new RegExp(`^0 of 1 keys were imported.*${advice.source}`));
-    await expect(putKey(caller, put, undefined)).rejects.not.toThrow(advice);
-  },
-);

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { LabCluster } from "../../../../cli/lab/cluster/cluster.ts";
 import type { Sample } from "../../../../cli/lab/evidence/status.ts";
-import { electionStory, electionText } from "../../../../cli/lab/scenarios/election-story.ts";
+import { electionStory } from "../../../../cli/lab/scenarios/election-story.ts";
 import { logText } from "../../../../shared/node/observe/log-text.ts";
 
 test.each([
@@ -29,11 +29,6 @@ test.each([
     expect(story).toContain(`A won the election in term 1. ${sentence}`);
   },
 );
-
-test("the lab also reads the bootstrap line of release 0.11", () => {
-  const lines = ["[Node A] No listed node has a cluster yet: the wait for a leader is cut short"];
-  expect(electionText({ id: "A", term: 1 }, ["B"], lines)).toContain("none belonged to a cluster yet");
-});
 
 test("the lab explains randomized timeouts and majorities only at its first election", async () => {
   const cluster = {
