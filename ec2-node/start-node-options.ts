@@ -17,6 +17,7 @@ import type { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { DEFAULT_PORT, LOCAL_HOST, TRACE_DIRECTORY } from "./defaults.ts";
 import type { NodeSettings } from "./node-settings.ts";
 import { checkPorts, readAutoJoin, readHost, readJoinOptions, readPeers, readUrl } from "./options/checks.ts";
+import { checkPath } from "./options/paths.ts";
 import { ownAddresses } from "./options/self.ts";
 import type { TlsSettings } from "./tls/settings.ts";
 
@@ -156,6 +157,8 @@ export function readStartNodeOptions(
   }
   refuseStrayCredentials(options, ["secret", "token", "tls"], "use secret, token or tls");
   if (tls !== undefined) checkTls(tls);
+  for (const [name, path] of Object.entries({ dataDir, trace, ...tls }))
+    if (typeof path === "string") checkPath(name, path);
   // Throws for a malformed secret or token, before the data directory is touched.
   guards({ secret, token });
   const port = whole("port", options.port ?? DEFAULT_PORT, 0, 65535);

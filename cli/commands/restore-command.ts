@@ -29,17 +29,18 @@ export function restoreCommand(): Command {
     .argument("<file>", "backup file (plain or gzipped), or - for standard input")
     .requiredOption("--data-dir <dir>", "an empty or new directory")
     .requiredOption("--id <id>", "ID of the new member")
-    .option("--port <port>", `port that the new member will listen on (default: ${DEFAULT_PORT})`)
+    .option(
+      "--port <port>",
+      `port that the new member will listen on (default: the one in --advertise, or ${DEFAULT_PORT})`,
+    )
     .option("--advertise <url>", "URL that other machines use to reach the new member")
     .action(async (file: string, flags: RestoreFlags) => {
       const { dataDir, id } = flags;
       checkId(id);
       if (dataDir === "") throw usageError("--data-dir is empty");
-      const port = flags.port === undefined ? DEFAULT_PORT : wholeNumber("--port", flags.port, 1, LAST_PORT);
-      const address =
-        flags.advertise === undefined
-          ? `http://${LOCAL_HOST}:${port}`
-          : readUrl("--advertise", flags.advertise);
+      const advertised = flags.advertise === undefined ? null : readUrl("--advertise", flags.advertise);
+      const port = readPort(flags);
+      const address = advertised ?? `http://${LOCAL_HOST}:${port}`;
       const pipe = openInputPipe(file);
       // Exit on a signal, so that the exit handler removes unfinished files.
       onStopSignals(() => process.exit(1));
@@ -48,6 +49,12 @@ export function restoreCommand(): Command {
       const { keys } = await restoreDirectory(pipe ?? file, { directory: dataDir, id, address });
       print(keys === null ? linesForProgram(flags, address) : linesForStore(keys, flags, port, address));
     });
+}
+
+/** Returns the port to listen on. An advertised URL that names no port belongs to a proxy. */
+function readPort({ port, advertise = "" }: RestoreFlags): number {
+  if (port !== undefined) return wholeNumber("--port", port, 1, LAST_PORT);
+  return Number(/:(\d+)\/?$/.exec(advertise.trim())?.[1] ?? DEFAULT_PORT);
 }
 
 function linesForProgram({ id, dataDir }: RestoreFlags, address: string): string[] {
@@ -69,7 +76,7 @@ function linesForStore(keys: number, flags: RestoreFlags, port: number, address:
   const own = [
     "--id",
     id,
-    ...(flags.port === undefined ? [] : ["--port", flags.port]),
+    ...(flags.port === undefined && port === DEFAULT_PORT ? [] : ["--port", String(port)]),
     "--data-dir",
     dataDir,
   ];
@@ -89,5 +96,8 @@ function linesForStore(keys: number, flags: RestoreFlags, port: number, address:
     `Restored ${keys} keys. Start the new cluster with: ${start}`,
     `Restore only this node. Then add two nodes with empty directories (${where}):`,
     ...joining,
+    ...(address.startsWith("https:")
+      ? ["Add --tls-cert, --tls-key and --tls-ca to each command, unless a proxy provides the TLS."]
+      : []),
   ];
 }

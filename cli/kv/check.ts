@@ -12,6 +12,7 @@ import { isDotKey } from "./calls.ts";
 import type { Member } from "./check-members.ts";
 import { CANNOT_COMPARE, identifyMembers } from "./check-members.ts";
 import { Output } from "./output.ts";
+import { checkSlashPrefix } from "./slash-prefix.ts";
 
 const MAX_REPORTED = 100;
 /** The fields of an entry, by their names in the HTTP API. */
@@ -37,6 +38,7 @@ export interface Comparison {
 /** `raft-lite kv check`. */
 export async function checkKeys(caller: Caller, prefix: string): Promise<void> {
   const { memberIds, keyCount, differences } = await compareMembers(caller, prefix);
+  checkSlashPrefix(prefix, keyCount);
   const members = memberIds.join(", ");
   await new Output().writeLines(differences.slice(0, MAX_REPORTED));
   if (differences.length === 0)

@@ -4,7 +4,11 @@ import { parseTimings } from "../../shared/config/timings.ts";
 import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
 import { warn } from "../../shared/text/warn.ts";
-import { warnOfMisspeltVariables } from "../support/arguments/misspelt-variables.ts";
+import {
+  essentialMisses,
+  refuseEssentialMisses,
+  warnOfMisspeltVariables,
+} from "../support/arguments/misspelt-variables.ts";
 import { variableText } from "../support/arguments/variables.ts";
 import { commandLine } from "../support/terminal/shell-text.ts";
 import type { NodeFlags } from "./process-settings.ts";
@@ -53,6 +57,7 @@ export class CommandWithVariables extends Command {
  * and any text as true for a boolean flag.
  */
 function readVariables(command: Command): void {
+  refuseEssentialMisses(command);
   const unset = (option: Option) =>
     command.setOptionValueWithSource(option.attributeName(), option.defaultValue, "default");
   const empty = fromVariables(command).filter(({ envVar }) => process.env[envVar!]!.trim() === "");
@@ -126,6 +131,8 @@ export function namingVariables<Result>(command: Command, read: () => Result): R
  */
 export function dropVariables(node: Command, starter: string): void {
   warnOfMisspeltVariables(node);
+  // The correctly spelled variables would be dropped too.
+  for (const { name } of essentialMisses(node)) delete process.env[name];
   for (const { long, envVar } of node.options) {
     if (process.env[envVar!] !== undefined && PROTECTIONS.includes(long!))
       throw usageError(

@@ -4,11 +4,12 @@ import { isUsageError, usageError } from "../../../shared/config/usage-error.ts"
 import { RELEASE } from "../../../shared/release.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { isSupervised } from "../process/supervision.ts";
-import { print, printError } from "../terminal/output.ts";
+import { printError } from "../terminal/output.ts";
 import { commandLine } from "../terminal/shell-text.ts";
 import { withFlagAdvice } from "./error-advice.ts";
 import { examplesOf } from "./examples.ts";
 import { warnOfMisspeltVariables } from "./misspelt-variables.ts";
+import { checkPaths } from "./path-arguments.ts";
 import type { TypedLine } from "./typed-line.ts";
 import { HELP_FLAGS, hasOption, pathOf, readLine, takes } from "./typed-line.ts";
 import { joinPeerWords } from "./typed-words.ts";
@@ -45,6 +46,8 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
     .enablePositionalOptions()
     .commandsGroup("Help:")
     .helpCommand(true);
+  // The paths of a supervised child come from its parent, which has checked them.
+  if (!isSupervised()) program.hook("preAction", (_, command) => checkPaths(command));
   const typed = commandLine([]);
   for (const command of commands) program.addCommand(command);
   const line = readLine(program, argv);
@@ -85,8 +88,8 @@ function asksForVersion({ command, words, operands, flags }: TypedLine): boolean
 }
 
 /**
- * Throws a usage error for `kv put KEY -h`. Printing the help would exit with 0, and a script would assume that the value
- * was stored.
+ * Throws a usage error for a flag that may be meant as an argument. After `kv put KEY -h`, printing the help would exit
+ * with 0, and a script would assume that the value was stored.
  */
 function checkFlags({ command, operands, flags }: TypedLine): void {
   const help = flags.find(({ name }) => HELP_FLAGS.includes(name));
@@ -94,16 +97,12 @@ function checkFlags({ command, operands, flags }: TypedLine): void {
     throw usageError(
       `nothing was done because ${help.name} could be a flag or an argument; ${HYPHEN_ADVICE}`,
     );
-  // In `lock NAME PROGRAM --ttl 5s`, the flag goes to `lock`, although the user may have meant it for the program. Only
-  // warn, because earlier releases accept such a command line.
+  // `lock NAME PROGRAM --timeout 5s` would run the program without a flag that may be its own.
   const late = command.name() === "lock" ? flags.find(({ after }) => after > 1) : undefined;
   if (late !== undefined && command.options.some(({ long }) => long === late.name))
-    print(
-      [
-        `raft-lite: ${late.name} is treated as a flag of the lock command; ` +
-          "to pass it to your program, put -- before the program",
-      ],
-      process.stderr,
+    throw usageError(
+      `nothing was run because ${late.name} could be a flag of lock or of your program; ` +
+        "put the flags of lock first, then --, then the program with its flags",
     );
 }
 

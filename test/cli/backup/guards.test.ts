@@ -237,3 +237,13 @@ describe("`restore`", () => {
     expect(await read(node.url, "/v1/members")).toMatchObject([{ id: "N" }]);
   });
 });
+
+test.each([
+  ["--advertise 127.0.0.1:9100", ["9100", "9101", "9102"]],
+  ["--advertise http://10.0.0.1:80", ["80", "80", "80"]],
+  ["--advertise http://10.0.0.1:9100 --port 7000", ["7000", "7000", "7000"]],
+  ["--advertise https://proxy.example", ["8000", "8000"]],
+])("after `restore %s`, the printed commands have the ports %j", async (flags, ports) => {
+  const { stdout } = await restore(whole, folder, ...flags.split(" "));
+  expect(stdout.match(/(?<=--port )\d+/g)).toEqual(ports);
+});

@@ -1,8 +1,11 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Command } from "commander";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { kvCommand } from "../../../cli/commands/kv-command.ts";
 import { MAX_VALUE_BYTES } from "../../../cli/kv/calls.ts";
+import { exportKeys } from "../../../cli/kv/export.ts";
+import { createCaller } from "../../../shared/client/caller.ts";
 import { Client } from "../../../shared/client/client.ts";
 import { Sandbox } from "../../support/process/sandbox.ts";
 import { runInProcess, said, startNodeIn } from "../in-process.ts";
@@ -50,6 +53,17 @@ test.each(["list", "export"])(
     });
   },
 );
+
+test("`kv put KEY @FILE` is refused if that file exists, unless -- comes first", async () => {
+  const word = `@${saved("new")}`;
+  for (const words of [[word], [word, "--"]])
+    expect(await kv("put", "app", ...words)).toEqual(said(2, "pass --file "));
+  expect(await stored()).toEqual(STORED);
+  for (const words of [["--", word], [`${word}.absent`], [`@${sandbox.directory}`], ["@"]]) {
+    expect(await kv("put", "app", ...words)).toEqual(SILENT);
+    expect((await client.get("app"))?.text()).toBe(words.at(-1));
+  }
+});
 
 describe("`kv delete`", () => {
   test.each(["delete", "del", "rm", "remove"])(
@@ -321,6 +335,59 @@ describe("`kv export`", () => {
     await using _lock = await client.lock("app/lock");
     expect(keysOf(await kv("export", "app/"))).toEqual(["app/a", "app/b\n"]);
   });
+
+  test("it omits the keys that their session would delete, and keeps those that it would release", async () => {
+    await using _instance = await client.register("app/instance", "up");
+    const created = await fetch(`${url}/v1/session/create`, { method: "PUT" });
+    const { ID: session } = (await created.json()) as { ID: string };
+    await client.txn([{ verb: "lock", key: "app/held", value: "data", session }]);
+    const exported = await kv("export", "app/");
+    expect(keysOf(exported)).toEqual(["app/a", "app/b\n", "app/held"]);
+    expect(exported.stderr).toMatch(/^1 key omitted[^\n]*\n$/);
+  });
+
+  test("it keeps and reports a key whose session its token cannot see", async () => {
+    const [admin, reader] = ["a".repeat(32), "r".repeat(32)];
+    const node = await startNodeIn(sandbox, "T", { token: `admin ${admin} all\nreader ${reader} read:app/` });
+    const owner = new Client({ nodes: [node.url], token: admin });
+    await using _lock = await owner.lock("app/lock");
+    await using _instance = await owner.register("app/instance", "up");
+    const exported = await runInProcess(
+      kvCommand(),
+      ["export", "app/", "--token-file", saved(reader)],
+      node.url,
+    );
+    expect(keysOf(exported)).toEqual(["app/instance"]);
+    expect(exported.stderr).toContain('1 key kept whose session this token cannot see ("app/instance")');
+  });
+
+  test("it omits a registration that ends between the reads of the keys and of the sessions", async () => {
+    const instance = await client.register("app/instance", "up");
+    const caller = createCaller({
+      nodes: [url],
+      async fetch(request) {
+        if (request.url.includes("/v1/session/list")) await instance.release();
+        return fetch(request);
+      },
+    });
+    const command = new Command("export").action(() => exportKeys(caller, "app/"));
+    expect(keysOf(await runInProcess(command, []))).toEqual(["app/a", "app/b\n"]);
+  });
+
+  test.each(["export", "export --from", "check"])(
+    "`kv %s` fails for a prefix that begins with a slash, unless it matches a key",
+    async (line) => {
+      await client.put("/etc/hosts", "1");
+      const [verb, ...flags] = line.split(" ");
+      if (flags.length > 0)
+        flags.push(saved(Buffer.from(await (await fetch(`${url}/v1/backup`)).arrayBuffer())));
+      expect(await kv(verb!, "/app/", ...flags)).toEqual(
+        said(1, "The slash is part of the key here, unlike in Consul; did you mean app/?"),
+      );
+      for (const prefix of ["/", "none/"])
+        expect(await kv(verb!, prefix, ...flags)).toMatchObject({ code: 0 });
+    },
+  );
 
   test("--from prints the backup's keys without locks and registrations, and does not change the file", async () => {
     await using _lock = await client.lock("app/lock");

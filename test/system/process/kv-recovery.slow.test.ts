@@ -154,7 +154,7 @@ test("`kv import` names --from when it is given a backup", async () => {
 });
 
 test.skipIf(findTool("jq") === null)(
-  "etcd's JSON gets a warning, and imports after the guide's jq line",
+  "etcd's JSON is refused, and imports after the guide's jq line",
   async () => {
     const base64 = (text: string) => Buffer.from(text).toString("base64");
     const kvs = [
@@ -165,7 +165,7 @@ test.skipIf(findTool("jq") === null)(
     const input = JSON.stringify({ header: { revision: 2 }, kvs, count: 3 });
     const stderr = expect.stringContaining("etcd JSON");
     expect(await kv("import -", input)).toMatchObject({ code: 1, stderr });
-    expect(await kv("import -", JSON.stringify([kvs[0]]))).toMatchObject({ code: 0, stderr });
+    expect(await kv("import -", JSON.stringify([kvs[0]]))).toMatchObject({ code: 1, stderr });
     const [line] = /jq .*/.exec(blocksOf("docs/start/from-etcd-or-consul.md", "sh")[0]!)!;
     execFileSync("sh", ["-c", line], { input, cwd: sandbox.directory });
     expect(await kv("import keys.json")).toMatchObject({ code: 0, stderr: "2 keys imported\n" });

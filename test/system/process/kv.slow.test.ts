@@ -96,16 +96,6 @@ test("`kv list --values` prints a key and its value on one line, or with --json 
   expect((await kv("list", "none/", "--values", "--json")).stdout).toBe("[]\n");
 });
 
-test("`kv put KEY @FILE` stores the text, and warns if that file exists", async () => {
-  writeFileSync(join(sandbox.directory, "settings.json"), "{}");
-  expect(await kv("put", "at/file", "@settings.json")).toMatchObject({
-    code: 0,
-    stderr: expect.stringContaining("pass --file settings.json"),
-  });
-  expect((await client.get("at/file"))?.text()).toBe("@settings.json");
-  for (const value of ["@ann", "@"]) expect(await kv("put", "at/name", value)).toMatchObject(SILENT);
-});
-
 test("`kv get` and `kv list` read with --stale from a node that has lost its majority", async () => {
   await using own = new Sandbox();
   const pair = await own.cluster("AB");
@@ -222,14 +212,7 @@ test("`kv export` omits keys that only represent a lock, and `kv import` writes 
   await client.put("same/empty", "");
   const { stdout } = await kv("export", "same/");
   const rows: { key: string }[] = JSON.parse(stdout);
-  expect(rows.map(({ key }) => key)).toEqual([
-    "same/a",
-    "same/b",
-    "same/empty",
-    "same/flags",
-    "same/held",
-    ...large,
-  ]);
+  expect(rows.map(({ key }) => key)).toEqual(["same/a", "same/b", "same/empty", "same/flags", ...large]);
   for (const key of large) await client.put(key, "x".repeat(1_000_000));
   await client.delete("same/empty");
   const { modifyIndex } = await client.put("same/flags", "v", { flags: 1 });
@@ -263,11 +246,12 @@ test("the aliases set, ls, rm and del work, and a Unicode dash in a key or value
   ).toHaveLength(3);
 });
 
-test("`raft-lite lock` warns if one of its own flags is placed after the command that it should run", async () => {
+test("`raft-lite lock` runs nothing if one of its own flags is placed after the command that it should run", async () => {
   const ran = await runRaftLite(sandbox, address, ["lock", "late", "echo", "--try"]);
   expect(ran).toMatchObject({
-    code: 0,
-    stderr: expect.stringContaining("--try is treated as a flag of the lock command"),
+    code: 2,
+    stdout: "",
+    stderr: expect.stringContaining("--try could be a flag of lock or of your program"),
   });
 });
 

@@ -5,15 +5,20 @@ import { expect, vi } from "vitest";
 import { kvCommand } from "../../../../cli/commands/kv-command.ts";
 import { nodeCommand } from "../../../../cli/commands/node-command.ts";
 import { serviceCommand } from "../../../../cli/commands/service-command.ts";
-import { warnOfMisspeltVariables } from "../../../../cli/support/arguments/misspelt-variables.ts";
+import {
+  refuseEssentialMisses,
+  warnOfMisspeltVariables,
+} from "../../../../cli/support/arguments/misspelt-variables.ts";
 import { CHECKOUT } from "../../../support/process/sandbox.ts";
 import { test } from "../../../support/process/sandbox-test.ts";
+import { said, startInProcess } from "../../in-process.ts";
 
 function warnings(variables: Record<string, string>, ...commands: Command[]): string[] {
   for (const [name, value] of Object.entries(variables)) vi.stubEnv(name, value);
   const lines: string[] = [];
   using _warn = vi.spyOn(console, "warn").mockImplementation((line) => lines.push(line));
   commands.forEach(warnOfMisspeltVariables);
+  commands.forEach(refuseEssentialMisses);
   return lines;
 }
 
@@ -22,10 +27,23 @@ test.each([
   ["raftPeers", "RAFT_PEERS"],
   ["RAFT_LITE_PEERS", "RAFT_PEERS"],
   ["RATF_PEERS", "RAFT_PEERS"],
-  ["RAFT_LITE_PORT", "RAFT_PORT"],
   ["RAFT_DATADIR", "RAFT_DATA_DIR"],
   ["RAFT_DATA_DRI", "RAFT_DATA_DIR"],
   ["RAFT_DATA", "RAFT_DATA_DIR"],
+  ["RAFT_DATA_FOLDER", "RAFT_DATA_DIR"],
+  ["RAFT_JOIN_URL", "RAFT_JOIN"],
+  ["RAFT_JOIN_ADDR", "RAFT_JOIN"],
+  ["RAFT_JION", "RAFT_JOIN"],
+])("%s is a usage error that names %s", async (name, meant) => {
+  // The port is invalid, so that no node starts if the variable is overlooked.
+  for (const command of [nodeCommand(), serviceCommand()])
+    expect(await startInProcess(command, ["--id", "A", "--port", "x"], { [name]: "1" }).ended).toEqual(
+      said(2, `raft-lite: environment variable ${name} is not recognized; did you mean ${meant}?`),
+    );
+});
+
+test.each([
+  ["RAFT_LITE_PORT", "RAFT_PORT"],
   ["RAFT_NODE_ID", "RAFT_ID"],
   ["RAFT_AUTOJOIN", "RAFT_AUTO_JOIN"],
   ["RAFT_SECERT", "RAFT_SECRET"],
@@ -49,22 +67,30 @@ test("documented variables and those of other programs cause no warning", () => 
   expect(warnings(variables, nodeCommand(), serviceCommand(), kvCommand())).toEqual([]);
 });
 
-test.each(["RAFT", "RAFT_LITE", "RAFT_PEERS", "RAFT_LITE_PEERS", "RAFT_CLIENT", "RAFT_0", "RAFT_NODE"])(
-  "the variables that Kubernetes sets for the service %s cause no warning",
-  (service) => {
-    const variables = {
-      [`${service}_SERVICE_HOST`]: "10.0.0.1",
-      [`${service}_SERVICE_PORT`]: "80",
-      [`${service}_SERVICE_PORT_HTTP`]: "80",
-      [`${service}_PORT`]: "tcp://10.0.0.1:80",
-      [`${service}_PORT_80_TCP`]: "tcp://10.0.0.1:80",
-      [`${service}_PORT_80_TCP_ADDR`]: "10.0.0.1",
-      [`${service}_PORT_80_TCP_PORT`]: "80",
-      [`${service}_PORT_80_TCP_PROTO`]: "tcp",
-    };
-    expect(warnings(variables, serviceCommand(), kvCommand())).toEqual([]);
-  },
-);
+test.each([
+  "RAFT",
+  "RAFT_LITE",
+  "RAFT_PEER",
+  "RAFT_PEERS",
+  "RAFT_LITE_PEERS",
+  "RAFT_JOIN",
+  "RAFT_DATA",
+  "RAFT_CLIENT",
+  "RAFT_0",
+  "RAFT_NODE",
+])("the variables that Kubernetes sets for the service %s cause no warning or error", (service) => {
+  const variables = {
+    [`${service}_SERVICE_HOST`]: "10.0.0.1",
+    [`${service}_SERVICE_PORT`]: "80",
+    [`${service}_SERVICE_PORT_HTTP`]: "80",
+    [`${service}_PORT`]: "tcp://10.0.0.1:80",
+    [`${service}_PORT_80_TCP`]: "tcp://10.0.0.1:80",
+    [`${service}_PORT_80_TCP_ADDR`]: "10.0.0.1",
+    [`${service}_PORT_80_TCP_PORT`]: "80",
+    [`${service}_PORT_80_TCP_PROTO`]: "tcp",
+  };
+  expect(warnings(variables, serviceCommand(), kvCommand())).toEqual([]);
+});
 
 test.for(["node --id A", "start --nodes 1"])(
   "`raft-lite %s` warns once of a misspelt environment variable and still runs",
