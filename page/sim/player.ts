@@ -57,9 +57,6 @@ export class Player {
     const rehearsal = this.#begin();
     while (rehearsal.isScripted && rehearsal.nextMs < MAX_RUN_MS) rehearsal.runTo(rehearsal.nextMs);
     this.firstMs = rehearsal.scenes[0]?.atMs ?? FREE_START_MS;
-    // A link from an earlier release may lead to a time before the first scene.
-    if (moment.scenario !== null && moment.state !== null)
-      this.firstMs = Math.min(this.firstMs, moment.atMs ?? this.firstMs);
     this.sceneCount = rehearsal.scenes.length;
     this.#lastSceneMs = rehearsal.scenes.at(-1)?.atMs ?? 0;
     this.lastMs = moment.choices.at(-1)?.atMs ?? 0;

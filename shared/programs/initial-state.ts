@@ -1,3 +1,4 @@
+import { RaftLiteError } from "../errors.ts";
 import { warn } from "../text/warn.ts";
 import { NativeDate, prototypeOf } from "../util/prototype-of.ts";
 
@@ -7,9 +8,10 @@ import { NativeDate, prototypeOf } from "../util/prototype-of.ts";
  * that appear in both results count as constants. Constants of plain data are copied. Other objects are left alone, because
  * a closure or a private field may refer to them.
  *
- * A constant that is a class instance, or is frozen and not plain data, is not copied and causes one warning. A handler may
- * rely on `===` with such a constant, because no built-in snapshot can hold it and replace it by a copy. Only the program
- * can copy these constants and the contents of private fields and closures: `recode` does so with its `encode` and `decode`.
+ * A constant that is a class instance cannot be copied, so the function throws `bad-definition`, unless the instance is
+ * deeply frozen. A frozen constant that is not plain data is not copied either, and causes one warning. A handler may rely on
+ * `===` with such a constant, because no built-in snapshot can hold it and replace it by a copy. Only the program can copy
+ * these constants and the contents of private fields and closures: `recode` does so with its `encode` and `decode`.
  * `onFrozen` is called if a frozen constant was not copied.
  */
 export function initialStateMaker<State>(
@@ -32,16 +34,25 @@ export function initialStateMaker<State>(
         // initial state, if it relies on a field that only the first command sets.
       }
     }
+    if (copier.sharedInstance !== null) throw sharedInstanceError(copier.sharedInstance);
     if (copier.shared !== null && !hasWarned) {
       hasWarned = true;
       warn(
-        `initial returns a constant of class ${copier.shared.constructor?.name ?? "Object"} that is not copied. ` +
+        "initial returns a constant that cannot be copied. " +
           "It is shared by all nodes and groups of this process, and must not be changed. " +
           "If a handler changes it, replayed commands can be lost: create it inside initial",
       );
     }
     return state;
   };
+}
+
+function sharedInstanceError(instance: object): RaftLiteError {
+  const name = instance.constructor?.name || "its class";
+  const message =
+    `initial returns an instance of ${name} that all nodes and groups of this process would share: ` +
+    "create it inside initial, with `new`. The stored data is kept";
+  return new RaftLiteError("bad-definition", message, { status: 400 });
 }
 
 /** Whether an object is or holds a function, an accessor, a symbol, a regular expression or an object of a class. */
@@ -53,6 +64,11 @@ function holdsCode(value: object): boolean {
       fieldsOf(object).some(([, field]) => !("value" in field)) ||
       partsOf(object).some((part) => typeof part === "function" || typeof part === "symbol"),
   );
+}
+
+/** Whether `object` is a class instance that a handler could change, directly or in one of its parts. */
+function isChangeableInstance(object: object): boolean {
+  return blankCopy(object) === null && ![...objectsIn(object)].every(Object.isFrozen);
 }
 
 /** Whether `object` is a frozen class instance. Such an instance cannot be changed, so sharing it needs no warning. */
@@ -75,6 +91,8 @@ function objectsIn(state: unknown): ReadonlySet<object> {
 class ConstantCopier {
   /** A constant that was not copied, and needs a warning. */
   shared: object | null = null;
+  /** A class instance among the constants that a handler could change. */
+  sharedInstance: object | null = null;
   /** True if a frozen constant was not copied. */
   keptFrozen = false;
   /** True if the state contains a function or a class instance, whose closure or private fields may refer to constants. */
@@ -108,7 +126,11 @@ class ConstantCopier {
     this.#done.set(value, own);
     if (keepsIdentity && isFrozen) this.keptFrozen = true;
     if (!keepsIdentity) this.#fill(own, value);
-    else if (![...objectsIn(value)].every(isFrozenInstance)) this.shared ??= value;
+    else {
+      const parts = [...objectsIn(value)];
+      if (!parts.every(isFrozenInstance)) this.shared ??= value;
+      this.sharedInstance ??= parts.find(isChangeableInstance) ?? null;
+    }
     return own;
   }
 

@@ -17,10 +17,9 @@ function withApply(makeApply: () => Apply, volatile = true): () => Machine {
   return () => {
     const machine = classical.create();
     const apply = makeApply();
-    return Object.create(machine, {
-      apply: { value: (entry: LogEntry) => apply(machine, entry) },
-      volatile: { value: volatile },
-    }) as Machine;
+    const original = Object.create(machine, { apply: { value: machine.apply.bind(machine) } }) as Machine;
+    const replaced = { apply: (entry: LogEntry) => apply(original, entry), volatile, snapshot: undefined };
+    return Object.assign(machine, replaced as object);
   };
 }
 

@@ -65,6 +65,11 @@ export class DiskQuota {
     }
   }
 
+  /** The size of the largest write for which the file system has space now. The quota and the reserve do not limit it. */
+  largestWrite(): number {
+    return (this.presentSpace()?.free ?? Number.POSITIVE_INFINITY) / WRITTEN_TIMES;
+  }
+
   /** Whether the disk counts as full, so that commands that write values are rejected. */
   get isFull(): boolean {
     return this.#isFull;

@@ -1,65 +1,67 @@
 import { RaftLiteError } from "../../errors.ts";
-import { warn } from "../../text/warn.ts";
-import { isBuiltIn } from "../../util/built-in.ts";
-import type { NodeContext, Uses } from "../context/node-context.ts";
-import { runnerOf } from "../state-machine/hooks.ts";
+import type { NodeId } from "../../raft/types.ts";
+import type { Uses } from "../context/node-context.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 
-type ClaimContext = Uses<"applier" | "id" | "isRunning" | "log" | "options"> & Pick<NodeContext, "state">;
+/**
+ * A state machine instance serves one start of one node. A second node or start would apply its log on top of the state in
+ * memory. Only a start that failed before its node ran leaves the instance to the next attempt.
+ */
 
-/** The node that has opened each state machine last. */
-const owners = new WeakMap<StateMachine, ClaimContext>();
+type ClaimContext = Uses<"applier" | "id" | "log" | "options">;
+
+interface Claim {
+  /** Identifies the node across its restarts from snapshots. */
+  readonly node: object;
+  readonly id: NodeId;
+  /** The node's context, until the node runs. */
+  opening: ClaimContext | null;
+  hasFailed: boolean;
+}
+
+const claims = new WeakMap<StateMachine, Claim>();
+
+/** Throws `bad-state-machine` if a node other than `node` uses the instance or has used it. */
+export function checkUnclaimed(stateMachine: StateMachine, node?: object): void {
+  const claim = claims.get(stateMachine);
+  if (claim !== undefined && claim.node !== node && !claim.hasFailed) throw usedError(claim.id);
+}
+
+/** Reserves the state machine for `node`, which opens it next. Throws `bad-state-machine`. */
+export function claimStateMachine(context: ClaimContext, node: object): void {
+  const { stateMachine } = context.options;
+  checkUnclaimed(stateMachine, node);
+  const earlier = claims.get(stateMachine);
+  if (earlier?.node === node) return;
+  if (earlier?.opening) discardLoaded(earlier.opening, context);
+  claims.set(stateMachine, { node, id: context.id, opening: context, hasFailed: false });
+}
 
 /**
- * Resets a state machine that another node has opened before. Otherwise this node would apply the log on top of the
- * earlier state. Throws `bad-state-machine` if a state machine of this package cannot be reset. A user's own class gets a
- * warning instead, because its `open` may reset it.
+ * Records how a start has ended. If the node runs, no other node can ever use the instance. Does nothing after a restart
+ * from a snapshot.
  */
-export function claimStateMachine(context: ClaimContext): void {
-  const { stateMachine, host } = context.options;
-  const earlier = owners.get(stateMachine);
-  // The same host means that the same node is restarting from a snapshot. The snapshot replaces the state, so no reset is
-  // needed.
-  if (earlier !== undefined && earlier.options.host !== host) takeOver(earlier, context);
-  owners.set(stateMachine, context);
+export function settleClaim(context: ClaimContext, outcome: "runs" | "failed"): void {
+  const claim = claims.get(context.options.stateMachine);
+  if (claim?.opening !== context) return;
+  claim.hasFailed = outcome === "failed";
+  if (outcome === "runs") claim.opening = null;
 }
 
-function takeOver(earlier: ClaimContext, { options, log }: ClaimContext): void {
+/** Discards the state that a failed start has loaded. Throws if opening the instance again would not replace that state. */
+function discardLoaded(failed: ClaimContext, { options, log }: ClaimContext): void {
   const { stateMachine, storage } = options;
-  const isSameData = earlier.log.storeId === log.storeId;
-  const hasEnded = earlier.state === "stopped" || earlier.state === "failed";
-  // The state machine may be reused only if the earlier node is gone. The platform replaces a Durable Object without
-  // stopping its node, so there a new node on the same data is proof enough. In a process the earlier node must also not be
-  // running, because the new node may run beside it on a copy of the data.
-  const isReplaced = isSameData && (earlier.options.isDurableObject !== undefined || !earlier.isRunning);
-  if (!hasEnded && !isReplaced) {
-    refuseOrWarn(stateMachine, `belongs to node ${earlier.id}`);
-    return;
-  }
-  if (!hasEnded) earlier.state = "stopped";
-  const { applied } = earlier.applier;
-  const { volatile } = stateMachine;
-  if (volatile && applied === 0) return;
-  const cannotReset = "holds the state of an earlier node, and cannot be reset";
-  // Clear the earlier node's state from memory: `erase` an in-memory state machine, and `close` one that has tables. The
-  // coming `open` is not enough, because it reloads the tables but keeps unflushed changes.
-  if ((volatile ? stateMachine.erase : stateMachine.close) !== undefined) {
-    try {
-      if (volatile) stateMachine.erase!(storage, 0);
-      else stateMachine.close!();
-    } catch (cause) {
-      refuseOrWarn(stateMachine, cannotReset, cause);
-    }
-  } else if (volatile) refuseOrWarn(stateMachine, cannotReset);
-  else if (applied > (isSameData ? log : earlier.log).applied)
-    refuseOrWarn(stateMachine, "holds changes that an earlier node did not write, and has no `close`");
+  const { applied, replayFrom } = failed.applier;
+  if (applied > Math.max(replayFrom, failed.log.firstIndex - 1)) throw usedError(failed.id);
+  stateMachine.close?.();
+  if (!stateMachine.volatile || replayFrom === 0 || failed.log.storeId === log.storeId) return;
+  if (stateMachine.erase === undefined) throw usedError(failed.id);
+  stateMachine.erase(storage, 0);
 }
 
-function refuseOrWarn(stateMachine: StateMachine, why: string, cause?: unknown): void {
-  const message = `The state machine ${why}: create a new instance each time you start a node`;
-  if (isBuiltIn(stateMachine) || runnerOf(stateMachine) !== undefined)
-    throw new RaftLiteError("bad-state-machine", message, { cause });
-  warn(
-    `${message}. A reused instance applies commands twice, unless its \`open\` discards the earlier state`,
-  );
+function usedError(id: NodeId): RaftLiteError {
+  const message =
+    `This state machine instance was already used by node ${id}. Create a new instance for each node and each start, ` +
+    "with create() or new. The stored data is kept";
+  return new RaftLiteError("bad-state-machine", message);
 }

@@ -2,8 +2,12 @@ import type { Uses } from "../context/node-context.ts";
 import type { GroupCommit } from "../disk/group-commit.ts";
 import type { ClientRequests } from "../requests/client-requests.ts";
 
-type ShutdownContext = Uses<"clock" | "enqueue" | "isRunning" | "options" | "raft" | "schedule" | "wake">;
+type ShutdownContext = Uses<
+  "applier" | "clock" | "enqueue" | "isRunning" | "options" | "raft" | "schedule" | "wake"
+>;
 
+/** How long a node waits for acknowledged commands before it stores its state. */
+const CATCH_UP_MS = 300;
 /** How long a stopping leader waits for a successor, and then for pending client requests. */
 const TRANSFER_MS = 1000;
 const DRAIN_MS = 500;
@@ -18,14 +22,18 @@ const SHUTDOWN_MS = 1650;
 /** The steps of a graceful shutdown. Each waits until its condition holds after a turn, or until it times out. */
 export class GracefulShutdown {
   readonly #context: ShutdownContext;
-  readonly #clients: Pick<ClientRequests, "waiting">;
+  readonly #clients: Pick<ClientRequests, "read" | "waiting">;
   readonly #groupCommit: GroupCommit;
   #deadline = Number.POSITIVE_INFINITY;
   /** When all steps time out; null before the first step. */
   #lastDeadline: number | null = null;
   #waiting: (() => void)[] = [];
 
-  constructor(context: ShutdownContext, clients: Pick<ClientRequests, "waiting">, groupCommit: GroupCommit) {
+  constructor(
+    context: ShutdownContext,
+    clients: Pick<ClientRequests, "read" | "waiting">,
+    groupCommit: GroupCommit,
+  ) {
     this.#context = context;
     this.#clients = clients;
     this.#groupCommit = groupCommit;
@@ -41,6 +49,23 @@ export class GracefulShutdown {
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const resolve of waiting) resolve();
+  }
+
+  /**
+   * Waits until this node has applied the acknowledged commands, which a follower hears of later than the client does. A leader
+   * then stays for a heartbeat, so that followers that are stopping too can do the same.
+   */
+  async catchUp(): Promise<void> {
+    const { applier, options, raft } = this.#context;
+    let isReading = raft.leader !== null;
+    const endRead = (): void => {
+      isReading = false;
+      this.#context.schedule();
+    };
+    if (isReading) this.#clients.read({ timeoutMs: CATCH_UP_MS, forward: true }).then(endRead, endRead);
+    await this.#until(CATCH_UP_MS, () => !isReading && !applier.isBehind);
+    const stayMs = Math.min(options.timings.heartbeatMs, CATCH_UP_MS);
+    await this.#until(stayMs, () => raft.role !== "Leader" || !this.#hasSuccessor());
   }
 
   /**

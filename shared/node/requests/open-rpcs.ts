@@ -12,8 +12,7 @@
  *   delay an RPC. But an incarnation accepts each RPC once, and none that names another incarnation. So no copy was
  *   appended, and none will be.
  *
- * A refused RPC that names no incarnation stays open: an earlier incarnation of the leader may have appended the command. So
- * does an RPC to release 0.1, whose refusals name no incarnation.
+ * A refused RPC that names no incarnation stays open: an earlier incarnation of the leader may have appended the command.
  */
 export interface OpenRpc {
   readonly rpcId: number;

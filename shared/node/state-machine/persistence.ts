@@ -43,6 +43,7 @@ export interface Persistence {
   request?(): void;
   readonly isDue?: boolean;
   takePart?(index: LogIndex, term: Term, dedup: CommandDedup): void;
+  takeWhole?(index: LogIndex, term: Term, dedup: CommandDedup, maxBytes: number): void;
   takeInitial?(index: LogIndex, term: Term, dedup: CommandDedup): void;
   readonly isTaken?: boolean;
   flush?(): void;

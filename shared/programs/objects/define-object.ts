@@ -1,5 +1,4 @@
 import { RaftLiteError } from "../../errors.ts";
-import { warn } from "../../text/warn.ts";
 import type {
   CommandMakers,
   DefinedStateMachine,
@@ -144,7 +143,7 @@ function checkDefinition(
   for (const [name, read] of Object.entries(reads)) checkFunction(read, `read ${name}`);
   const names = [...Object.keys(commands), ...Object.keys(reads)];
   checkRemote(definition.remote, names);
-  const schemas = checkSchemas(definition, names);
+  const schemas = checkSchemas(definition.schemas, names);
   if (alarmAt !== undefined) checkFunction(alarmAt, "alarmAt");
   if (!(typeof maxStateBytes === "number" && maxStateBytes > 0))
     throw badDefinition("maxStateBytes must be a positive number");
@@ -173,19 +172,9 @@ function checkRemote(remote: unknown, names: readonly string[]): void {
   }
 }
 
-function checkSchemas(
-  { schemas, remote }: { readonly schemas?: unknown; readonly remote?: boolean },
-  names: readonly string[],
-): SchemasByName {
+function checkSchemas(schemas: unknown, names: readonly string[]): SchemasByName {
   if (schemas === undefined) return {};
-  const values = Object.values(schemas ?? {});
-  // Release 0.4 had neither option, so a definition of that time may use the name `schemas` for something else.
-  if (!remote && !values.some(isSchema)) {
-    if (values.length > 0)
-      warn("defineObject ignores `schemas`, which contains no Standard Schema: arguments are not validated");
-    return {};
-  }
-  if (typeof schemas !== "object" || schemas === null)
+  if (typeof schemas !== "object" || schemas === null || Symbol.iterator in schemas)
     throw badDefinition("schemas must be an object, for example { book: schema }");
   for (const [name, schema] of Object.entries(schemas)) {
     if (!names.includes(name))

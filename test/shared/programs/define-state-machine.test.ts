@@ -1,6 +1,5 @@
 import { describe, expect, test } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
 import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import { isRefusal, refusalError } from "../../../shared/protocol/refusal.ts";
 import type { LogEntry } from "../../../shared/storage/entry.ts";
@@ -227,13 +226,6 @@ describe("a command that a later program version introduced", () => {
       defineStateMachine({ initial: () => 0, commands: { add: { since, handle: () => 0 } } });
     expect(define).toThrow(expect.objectContaining({ code: "bad-definition" }));
   });
-});
-
-test("a wrapper around a `defineStateMachine` instance cannot be snapshotted, because it may hold extra state", () => {
-  const before = Object.create(definition.create(), { apply: { value: () => 0 } }) as StateMachine;
-  expect(() => before.snapshot?.()).toThrow("an object of its own");
-  const { schema, bytes } = commands.next();
-  expect(before.since?.(schema, bytes)).toBe(1);
 });
 
 test("a definition with `encode` but no `decode` is rejected", () => {

@@ -61,12 +61,17 @@ test("constants that `initial()` uses are also copied when the state is reset or
   expect(machine.state.notes).not.toBe(notes);
 });
 
-test("a class instance in the initial state is copied by `encode` and `decode` if they exist, and is shared otherwise", () => {
+test("a class instance in the initial state is copied by `encode` and `decode` if they exist, and is an error otherwise", () => {
   class Basket {
     size = 0;
   }
   const empty = new Basket();
-  expect(stateOf(() => ({ empty })).empty).toBe(empty);
+  const fixed = Object.freeze({ empty });
+  const filled = Object.freeze(Object.assign(new Basket(), { items: [] }));
+  const error = { code: "bad-definition", message: expect.stringMatching(/Basket.*inside initial/) };
+  for (const initial of [() => empty, () => ({ list: [empty] }), () => ({ fixed }), () => ({ filled })])
+    expect(() => stateOf<unknown>(initial)).toThrow(expect.objectContaining(error));
+  expect(stateOf(() => ({ own: new Basket() })).own).toEqual(empty);
   const { state } = defineStateMachine({
     initial: () => empty,
     commands: {},
@@ -77,7 +82,7 @@ test("a class instance in the initial state is copied by `encode` and `decode` i
   expect(state).not.toBe(empty);
   const frozen = Object.freeze(new Basket());
   expect(stateOf(() => frozen)).toBe(frozen);
-  expect(warned).toHaveBeenCalledExactlyOnceWith(expect.stringContaining("Basket"));
+  expect(warned).not.toHaveBeenCalled();
 });
 
 class Seats {
@@ -120,8 +125,7 @@ test.each<[string, object]>([
     },
   ],
   ["a symbol", { id: Symbol("open") }],
-  ["an object of a class", [new Seats([])]],
-  ["a class and plain data", Object.assign(new Seats([]), { tags: ["a"] })],
+  ["a frozen object of a class", [Object.freeze(new Seats([]))]],
 ])(
   "a frozen constant with %s is shared between initial states instead of copied, and causes one warning",
   (_, constant) => {
