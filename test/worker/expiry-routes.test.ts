@@ -20,7 +20,7 @@ async function checkExpiry(base: string, fetch: (request: Request) => Promise<Re
     expect(await client.get(key)).toMatchObject({ flags, expiresAt, value: Uint8Array.of(50) });
   }
   expect(await client.keys("")).toEqual(["a", "b"]);
-  await client.deleteAll("");
+  await client.deleteAll("", { all: true });
 }
 
 it("a cluster of Durable Objects takes expiring puts over HTTP and from the client", async () => {

@@ -1,5 +1,4 @@
 import type { ClientError } from "../errors.ts";
-import { badInput } from "../errors.ts";
 import type { Lock } from "./held-lock.ts";
 import type { LockOptions } from "./lock.ts";
 import { LockAttempts } from "./lock.ts";
@@ -12,7 +11,6 @@ export async function elect<Result>(
   lead: (lock: Lock) => Result | Promise<Result>,
   options: LockOptions,
 ): Promise<Result> {
-  if (typeof lead !== "function") throw badInput("bad-lead", "lead is not a function");
   const { signal } = options;
   for (let terms = 0; ; terms++) {
     const acquisition = new LockAttempts(client, name, options, terms > 0);

@@ -242,7 +242,7 @@ describe("request format", () => {
       atomic: false,
       ops: [{ delete: "x", cas: 4, recurse: false }],
     });
-    expect(await body((client) => client.deleteAll(""))).toEqual({
+    expect(await body((client) => client.deleteAll("", { all: true }))).toEqual({
       atomic: false,
       ops: [{ delete: "", recurse: true }],
     });
