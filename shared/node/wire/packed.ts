@@ -166,6 +166,10 @@ export class PackedReader {
     return new PackedReader(this.#bytes, at, at + length, this.#view);
   }
 
+  skip(length: number): void {
+    this.#take(length);
+  }
+
   #take(length: number): number {
     const at = this.#at;
     if (length > this.#end - at) throw badMessage("a packed message is truncated");

@@ -1,5 +1,6 @@
 import type { NodeId } from "../../raft/types.ts";
 import { isSameBytes } from "../../util/same-bytes.ts";
+import { BLANK_CHECKSUM, fillChecksum, verifyPacked } from "./checksum.ts";
 import type { MessageFields } from "./fields.ts";
 import { badMessage, parseObject } from "./fields.ts";
 import { decodeMessage, packMessage, unpackMessage } from "./message-forms.ts";
@@ -17,7 +18,7 @@ import { decodeRequestHead, decodeResponseHead, encodeMessage } from "./wire.ts"
  * The binary encoding of an exchange, for nodes with a persistent connection. It needs fewer bytes and far fewer allocations
  * than JSON. Messages that carry commands, or accompany every batch of commands, are packed. Rare messages stay JSON.
  *
- *     exchange = MAGIC, header (JSON text), message …
+ *     exchange = MAGIC, header (JSON text), checksum (a message), message …
  *     message  = kind, length, content
  *
  * A message of an unknown kind is skipped, like an unknown type in JSON.
@@ -25,6 +26,9 @@ import { decodeRequestHead, decodeResponseHead, encodeMessage } from "./wire.ts"
 
 /** The first byte of a packed exchange. No JSON text begins with this byte. */
 const MAGIC = 0xb1;
+
+/** The bytes before the header: `MAGIC` and the header's length. */
+const HEAD_AT = 5;
 
 const JSON_MESSAGE = 0;
 /** The estimated overhead of an entry or a command, beyond its payload. */
@@ -50,13 +54,16 @@ export function packExchange(head: ExchangeHead, messages: readonly NodeMessage[
   const writer = new PackedWriter(expected);
   writer.byte(MAGIC);
   writer.sized(packedHead);
+  writer.raw(BLANK_CHECKSUM);
   for (const message of messages) {
     if (packMessage(message, writer)) continue;
     writer.byte(JSON_MESSAGE);
     // `text` writes the length prefix that every message needs.
     writer.text(encodeMessage(message));
   }
-  return writer.finish();
+  const bytes = writer.finish();
+  fillChecksum(bytes, HEAD_AT + packedHead.length);
+  return bytes;
 }
 
 function expectedBytes(message: NodeMessage): number {
@@ -118,6 +125,7 @@ function unpack(
   const reader = new PackedReader(bytes);
   if (reader.byte() !== MAGIC) throw badMessage("the body is not a packed RPC");
   const packedHead = reader.sized();
+  reader.skip(verifyPacked(bytes, HEAD_AT + packedHead.length));
   let head = known?.find(packedHead);
   if (head === undefined) {
     head = decodeHead(parseObject(decodeUtf8(packedHead)));

@@ -1,6 +1,7 @@
 import type { Uses } from "../../context/node-context.ts";
 import type { ExchangeBody, SendQueue, TransportReply } from "../../ports.ts";
 import { TransportError } from "../../ports.ts";
+import { alterationOf } from "../../wire/checksum.ts";
 import type { ExchangeHead, ExchangeResponse, NodeMessage, RequestHead } from "../../wire/messages.ts";
 import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
 import { KnownHeads, packExchange, unpackResponse } from "../../wire/wire-packed.ts";
@@ -73,6 +74,14 @@ export class PeerRpcs {
       throw error;
     }
     const end = this.#read(reply);
+    const altered = end.type === "unreadable" ? alterationOf(end.error, address) : null;
+    if (altered !== null) {
+      // The reply counts as lost. It does not show that the address belongs to another program.
+      this.#context.reporter.report(altered);
+      const lost = new TransportError("broken", `the reply of ${address} does not match its checksum`);
+      await fail(failureOfError(lost), false);
+      throw lost;
+    }
     if (end.type === "exchange" || end.type === "refusal")
       this.#health.recordSuccess(address, rpc.hasPayload);
     // Suspect the RPC's size after status 413, or after an error without a node's error code, which may come from a proxy.

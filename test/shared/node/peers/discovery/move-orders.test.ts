@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import { PeerRecords } from "../../../../../shared/storage/peer-records.ts";
 import { Random } from "../../../../../sim/random.ts";
 import { seeds } from "../../../../support/seed.ts";
+import { withoutChecksum } from "../../../../support/virtual/by-hand.ts";
 import type { Machine } from "../../../../support/virtual/machine.ts";
 import { MovingCluster } from "./moving-cluster.ts";
 
@@ -158,7 +159,7 @@ test("only a member's own data directory is told where other members have moved"
   const { leader, followers } = world;
   let request = {};
   world.fate = ({ body }, to) => {
-    if (to === leader) request = JSON.parse(body);
+    if (to === leader) request = JSON.parse(withoutChecksum(body));
     return "arrives";
   };
   await cluster.move(...followers);

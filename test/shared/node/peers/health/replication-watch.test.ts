@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { withoutChecksum } from "../../../../support/virtual/by-hand.ts";
 import type { Machine, Rpc } from "../../../../support/virtual/machine.ts";
 import type { Fate } from "../../../../support/virtual/world.ts";
 import { cluster, isCaughtUp, World } from "../../../../support/virtual/world.ts";
@@ -108,7 +109,7 @@ describe("a leader whose entries do not arrive hands over", { tags: "long" }, ()
   test("to each voter in turn, and keeps leading if none campaigns", async () => {
     const world = await cluster();
     const { term } = world.leader.status;
-    rewriteRpcs(world, ({ body }) => ({ body: body.replace('"TimeoutNow"', '"Unknown"') }));
+    rewriteRpcs(world, ({ body }) => ({ body: withoutChecksum(body).replace('"TimeoutNow"', '"Unknown"') }));
     const leader = block(world);
     await world.run(8000);
     world.heal();
