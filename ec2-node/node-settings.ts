@@ -29,6 +29,8 @@ export interface NodeSettings {
    * this node.
    */
   readonly autoJoin?: { readonly isListed: boolean } | undefined;
+  /** A deployment tool has restored a backup only on this node, and starts the nodes of `peers` so that they join it. */
+  readonly startsRestored?: boolean | undefined;
   readonly dataDirectory: string;
   /** The size limit of the node's data in bytes, or null for the size of its file system. */
   readonly quota: number | null;

@@ -1,6 +1,8 @@
-import { existsSync, rmdirSync, rmSync } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { existsSync, mkdtempSync, rmdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join, resolve } from "node:path";
 import { makeDataDirectory } from "../../ec2-node/disk/data-directory.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
 
 /**
  * Runs `work`, which creates the temporary `path` and finally renames it. Removes `path` if it still exists after the work,
@@ -11,8 +13,23 @@ export function withUnfinished<Result>(path: string, work: () => Promise<Result>
   return withTemporary(path, work);
 }
 
+/** Runs `work` in a new temporary directory, which is then removed. A failed system call is blamed on that directory. */
+export async function inScratchDirectory<Result>(
+  work: (directory: string) => Promise<Result>,
+): Promise<Result> {
+  try {
+    const directory = mkdtempSync(join(tmpdir(), "raft-lite-"));
+    return await withTemporary(directory, () => work(directory));
+  } catch (cause) {
+    const { code, syscall } = cause as NodeJS.ErrnoException;
+    if (syscall === undefined && code !== "storage-full") throw cause;
+    const message = `cannot write temporary files in ${tmpdir()} (${code}); set TMPDIR to another directory`;
+    throw new RaftLiteError("output-not-written", message, { cause });
+  }
+}
+
 /** Runs `work`, and removes `path` afterwards or when the process exits. */
-export function withTemporary<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
+function withTemporary<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
   return thenRemove(work, () => rmSync(path, { recursive: true, force: true }));
 }
 

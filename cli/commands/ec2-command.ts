@@ -65,6 +65,10 @@ export function ec2Command(run: typeof runUntilStopped = runUntilStopped): Comma
       readBackupTo,
     )
     .option(
+      "--restore <file>",
+      "create the cluster from this backup (plain or gzipped); only for a new cluster",
+    )
+    .option(
       "--wait <seconds>",
       "how long to wait for a leader and all nodes; 0 skips the wait",
       readWait,
@@ -111,6 +115,7 @@ export function ec2Command(run: typeof runUntilStopped = runUntilStopped): Comma
 
   subcommand("update", "install this release on one node at a time, ending with the leader")
     .option("--rollback", "roll back to the version before the last update")
+    .option("--dry-run", "show the plan without changing anything")
     .option(
       "--wait <seconds>",
       "how long to wait for each node; 0 skips the wait",

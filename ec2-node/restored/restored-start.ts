@@ -5,6 +5,7 @@ import type { ListedPeer } from "../../shared/node/node-options.ts";
 import type { SqlStorage } from "../../shared/storage/port.ts";
 import { isLoopback } from "../../shared/util/loopback.ts";
 import { DEFAULT_NODES } from "../defaults.ts";
+import type { NodeSettings } from "../node-settings.ts";
 import { ownAddresses, withoutSelf } from "../options/self.ts";
 import type { Joiner, StartedNode } from "./joiners.ts";
 import { emptyDirectoryFor, hostOf, isSamePlace, joinersFor, portOf } from "./joiners.ts";
@@ -29,9 +30,12 @@ export class RestoredStartError extends RaftLiteError {
  * a separate cluster, so the node must not serve as if it shared a cluster with those peers. Must be called before the node
  * opens its log or a port.
  */
-export async function checkRestoredStart(sql: SqlStorage, node: StartedNode): Promise<void> {
+export async function checkRestoredStart(
+  sql: SqlStorage,
+  node: StartedNode & Pick<NodeSettings, "startsRestored">,
+): Promise<void> {
   const { id, peers, dataDirectory } = node;
-  const cluster = peers.length === 0 ? null : readRestoredCluster(sql, id);
+  const cluster = peers.length === 0 || node.startsRestored ? null : readRestoredCluster(sql, id);
   if (cluster === null) return;
   const cause = `${dataDirectory} was restored from a backup, and is a separate cluster`;
   if (node.joins !== null) {

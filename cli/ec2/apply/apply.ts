@@ -1,4 +1,5 @@
 import type { DeployStep, StepOf } from "../plan/steps.ts";
+import { deleteBackup, uploadBackup } from "./backup.ts";
 import { writeCertificate } from "./certificate.ts";
 import * as deletion from "./deletion.ts";
 import * as identity from "./identity.ts";
@@ -19,6 +20,8 @@ const ACTIONS: {
   "create-bucket": identity.createBucket,
   "tag-bucket": identity.tagBucket,
   "upload-bundle": identity.uploadBundle,
+  "upload-backup": uploadBackup,
+  "delete-backup": deleteBackup,
   "create-role": identity.createRole,
   "write-role-policy": identity.writeRolePolicy,
   "create-profile": identity.createProfile,

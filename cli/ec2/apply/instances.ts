@@ -7,7 +7,7 @@ import { awsCode } from "../aws/explain.ts";
 import { poll } from "../aws/pace.ts";
 import type { ClusterRecord, FoundInstance, FoundInterface } from "../plan/model.ts";
 import type { NodeName } from "../plan/names.ts";
-import { BUNDLE_TAG, backupFolder, GENERATION_TAG, REPLACED_TAG } from "../plan/names.ts";
+import { BACKUP_KEY_PREFIX, BUNDLE_TAG, backupFolder, GENERATION_TAG, REPLACED_TAG } from "../plan/names.ts";
 import { addressOf, instanceOf, interfaceOf, volumeOf, withoutInstances } from "../plan/plan.ts";
 import type { StepOf } from "../plan/steps.ts";
 import { userData } from "../plan/user-data.ts";
@@ -95,6 +95,7 @@ async function launchInput(
   const marks = { [GENERATION_TAG]: String(generation), [BUNDLE_TAG]: record.bundle.sha256 };
   const privateAddressOf = (id: NodeName): string => interfaceOf(found, id)?.privateAddress ?? "";
   const { joins, rejoin } = placedNode(found, node);
+  const restore = !record.isFounded && record.restore?.node === node ? record.restore : undefined;
   const text = userData({
     cluster: account.cluster,
     region: account.region,
@@ -113,6 +114,7 @@ async function launchInput(
     certificateParameter: record.hasTls ? account.names.certificate : undefined,
     tokensParameter: record.hasTokens ? account.names.tokens : undefined,
     backupFolder: backupFolder(account.cluster, record),
+    restoreFrom: restore && `s3://${account.names.bucket}/${BACKUP_KEY_PREFIX}${restore.sha256}`,
   });
   return {
     ClientToken: account.token(record.uid, "instance", node, generation),

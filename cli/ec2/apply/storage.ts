@@ -109,4 +109,7 @@ export async function attachVolume(work: ApplyContext, { node }: StepOf<"attach-
     );
   }
   work.found.volumes = changed(work.found.volumes, volume.id, { instanceId: instance.id });
+  // A node without a public address is queried through its instance, but only if that is known to run.
+  if (instance.state === "pending")
+    work.found.instances = changed(work.found.instances, instance.id, { state: "running" });
 }

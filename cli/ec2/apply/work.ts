@@ -6,6 +6,7 @@ import type { Bundle } from "../bundle/load-bundle.ts";
 import type { FoundResources } from "../plan/model.ts";
 import type { NodeName } from "../plan/names.ts";
 import { CLUSTER_TAG, NODE_TAG } from "../plan/names.ts";
+import type { VerifiedBackup } from "../preflight/verify-backup.ts";
 
 /** What the steps of a plan share. */
 export interface ApplyContext {
@@ -15,6 +16,8 @@ export interface ApplyContext {
   /** Loads the release archive. Called only if the archive must be uploaded. */
   readonly loadBundle: () => Promise<Bundle>;
   readonly issuer: Issuer;
+  /** The file of `up --restore`. */
+  readonly backup: VerifiedBackup | undefined;
 }
 
 /** Returns a copy of the list, with `change` applied to the resource with this id. */

@@ -25,6 +25,7 @@ import type {
 } from "../plan/model.ts";
 import type { NodeName } from "../plan/names.ts";
 import {
+  BACKUP_KEY_PREFIX,
   BUNDLE_TAG,
   CLIENT_PORT,
   CLUSTER_TAG,
@@ -189,11 +190,11 @@ async function findBucket(account: Account): Promise<FoundResources["bucket"]> {
     account.s3.getBucketTagging(bucket),
   );
   const pages = await Array.fromAsync(account.s3.paginateListObjectsV2({ ...bucket, Prefix: "bundles/" }));
+  const keys = pages.flatMap(({ Contents = [] }) => Contents).map(({ Key = "" }) => Key);
   return {
     isTagged: isOwn(account, tagging?.TagSet),
-    bundles: pages
-      .flatMap(({ Contents = [] }) => Contents)
-      .flatMap(({ Key = "" }) => /^bundles\/([0-9a-f]{64})\./.exec(Key)?.[1] ?? []),
+    bundles: keys.flatMap((key) => /^bundles\/([0-9a-f]{64})\./.exec(key)?.[1] ?? []),
+    hasBackup: keys.some((key) => key.startsWith(BACKUP_KEY_PREFIX)),
   };
 }
 

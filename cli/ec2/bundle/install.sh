@@ -61,6 +61,21 @@ prepare_user_and_data() {
   install -d -m 0700 -o raft-lite -g raft-lite "$DATA/node"
 }
 
+# Only an instance's first installation restores. Later, an empty directory means that the data was lost, and a restore
+# would start a second cluster.
+restore_backup() {
+  [ -n "${RAFT_RESTORE_FROM:-}" ] && [ -z "$before" ] && [ ! -e "$DATA/node/raft.sqlite" ] || return 0
+  local file=$DATA/restore.backup
+  trap 'rm -f "$DATA"/restore.backup*' EXIT
+  (umask 077 && aws s3 cp "$RAFT_RESTORE_FROM" "$file" --region "$AWS_REGION" --only-show-errors) ||
+    fail "$RAFT_RESTORE_FROM cannot be fetched: see the line above"
+  "$here/raft-lite" restore "$file" --data-dir "$DATA/node" --id "$RAFT_ID" --advertise "$RAFT_ADVERTISE" >/dev/null ||
+    fail "$RAFT_RESTORE_FROM cannot be restored: see the line above"
+  rm "$file"
+  chown -R raft-lite:raft-lite "$DATA/node"
+  say "restored $RAFT_RESTORE_FROM"
+}
+
 link() {
   ln -sfn "$1" "$BASE/.$2.new" && mv -T "$BASE/.$2.new" "$BASE/$2"
 }
@@ -89,6 +104,7 @@ answers() {
 choose_node
 prepare_user_and_data
 before=$(readlink -e "$BASE/current" || true)
+restore_backup
 
 if ! start_release "$here"; then
   journalctl --unit "$UNIT" --lines 20 --no-pager --output cat >&2 || true

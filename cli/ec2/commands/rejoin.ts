@@ -1,5 +1,4 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import { FIRST_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../shared/raft/level.ts";
 import { discover } from "../aws/discover.ts";
 import type { DeployContext } from "../context/deploy-context.ts";
 import type { ClusterHealth } from "../nodes/health.ts";
@@ -160,20 +159,6 @@ async function requirePossible(
         `run ${line(`replace ${node}`)} to move its data to a new instance, or pass --force to start it empty`,
     );
   }
-  const others = health.nodes.filter(({ id, status }) => id !== node && status !== null);
-  const level = Math.max(...others.map(({ status }) => status?.level ?? FIRST_LEVEL));
-  const { bundle, isRolledBack } = found.record;
-  const isUntried = isRolledBack && !others.some(({ id }) => instanceOf(found, id)?.bundle === bundle.sha256);
-  if (level >= LEVEL_WITH_REUSED_IDS && !isUntried) return;
-  const why =
-    level < LEVEL_WITH_REUSED_IDS
-      ? `the cluster is at level ${level}`
-      : "the new instance would get the release of an unfinished rollback";
-  throw new RaftLiteError(
-    "level-too-low",
-    `keeping a node's id requires level ${LEVEL_WITH_REUSED_IDS} or higher, but ${why}: ` +
-      `run ${line(`replace ${node} --new-node`)} to replace it with a new node, or ${line("update")} to deploy this version`,
-  );
 }
 
 /** Throws unless the other nodes form a majority, which is needed to remove the old member. No flag overrides this check. */

@@ -6,6 +6,7 @@ import type { Tools } from "../context/tools.ts";
 import type { ClusterHealth } from "../nodes/health.ts";
 import { askCluster, missing, showHealth } from "../nodes/health.ts";
 import { startNode } from "../nodes/node-service.ts";
+import { refuseMixedReleases } from "../nodes/releases.ts";
 import type { DeployedCluster } from "../plan/model.ts";
 import type { NodeName } from "../plan/names.ts";
 import { requireNode } from "./replace.ts";
@@ -21,6 +22,7 @@ const ANSWER_WITHIN_MS = 60_000;
 export function start(options: Ec2StartOptions, tools: Tools): Promise<number> {
   return DeployContext.run(options, tools, async (context) => {
     const cluster = await context.existing();
+    refuseMixedReleases(context, cluster);
     const ids =
       options.node === undefined
         ? silentNodes(await showHealth(context, cluster))

@@ -6,6 +6,7 @@ import type { Tools } from "../context/tools.ts";
 import { backupStatus } from "../nodes/backups.ts";
 import type { NodeHealth } from "../nodes/health.ts";
 import { badVolumeText, showHealth } from "../nodes/health.ts";
+import { mixedReleasesText } from "../nodes/releases.ts";
 import type { ClusterRecord, DeployedCluster } from "../plan/model.ts";
 import { backupFolder } from "../plan/names.ts";
 import { hasLostData, instanceOf, lostDataText } from "../plan/plan.ts";
@@ -43,6 +44,8 @@ export function status(options: CommonOptions, tools: Tools): Promise<number> {
         `No node is reachable. If your IP address has changed, run \`${context.commandLine("authorize")}\`.`,
       );
     }
+    const mixed = mixedReleasesText(context, cluster);
+    if (mixed !== null) context.say(mixed);
     context.remindOfRenewal(cluster);
     if (backup?.lastGood) context.say(`Last good backup: ${backup.lastGood.time}, ${backup.lastGood.url}`);
     for (const warning of backup?.warnings ?? []) context.say(`warning: ${warning}`);

@@ -1,5 +1,6 @@
 import { hasCode, RaftLiteError } from "../../../shared/errors.ts";
-import { firstWriteLines } from "../../support/terminal/shell-text.ts";
+import { plural } from "../../../shared/text/plural.ts";
+import { firstWriteLines, quoted } from "../../support/terminal/shell-text.ts";
 import { CHANGED_MEANWHILE } from "../apply/identity.ts";
 import { discover } from "../aws/discover.ts";
 import { nodesInPublicSubnets, vpcCidrs } from "../aws/network.ts";
@@ -12,6 +13,7 @@ import type { Tools } from "../context/tools.ts";
 import { startBackups, stopBackups, withWayBack } from "../nodes/backups.ts";
 import { missing, showHealth } from "../nodes/health.ts";
 import { markBootstrapped, withMoreNodes } from "../nodes/members.ts";
+import { refuseMixedReleases } from "../nodes/releases.ts";
 import type { BundleName, ClusterRecord, DeployedCluster, FoundResources } from "../plan/model.ts";
 import { backupFolder, NO_BACKUPS } from "../plan/names.ts";
 import { isNewcomer, planUp, refuseLostData } from "../plan/plan.ts";
@@ -19,15 +21,19 @@ import type { DeployPlan } from "../plan/steps.ts";
 import { bundleText } from "../plan/steps.ts";
 import { withAdvice } from "../preflight/advice.ts";
 import { preflight } from "../preflight/preflight.ts";
+import { verifyBackup } from "../preflight/verify-backup.ts";
 import type { RequestedCluster } from "../preflight/wanted.ts";
 import { recordOfNew, withRequested, withTokensAndBackups } from "../preflight/wanted.ts";
 import { autoCidrs, givenCidrs, warnIfOpen } from "./authorize.ts";
 import { awaitHealth, describeNodes, nodeLines } from "./ready.ts";
+import { checkRestore, endRestore, isRestoring, withRestore } from "./restoring.ts";
 
 export interface UpOptions extends CommonOptions {
   readonly requested: RequestedCluster;
   /** `auto`, or CIDR blocks. If undefined, an existing cluster keeps its allowed blocks, and a new cluster uses `auto`. */
   readonly clientCidr?: string | undefined;
+  /** The backup file from which a new cluster starts. */
+  readonly restore?: string | undefined;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
   /** Seconds to wait until the cluster is ready. */
@@ -42,6 +48,9 @@ export function up(options: UpOptions, tools: Tools): Promise<number> {
   // Parse `--client-cidr` now, so that a bad value fails before the first request to AWS.
   const given = givenCidrs(options.clientCidr);
   return DeployContext.run(options, tools, async (context) => {
+    const { restore } = options;
+    if (restore !== undefined)
+      context.backup = await context.progress.task("verify the backup", () => verifyBackup(restore));
     for (let attempt = 1; ; attempt++) {
       try {
         return await bringUp(context, options, given);
@@ -56,6 +65,8 @@ export function up(options: UpOptions, tools: Tools): Promise<number> {
 async function bringUp(context: DeployContext, options: UpOptions, given: string[] | null): Promise<number> {
   const { account, tools } = context;
   const found = await context.discover(options.requested.instanceProfile);
+  checkRestore(context, found);
+  if (found.record !== null) refuseMixedReleases(context, { ...found, record: found.record });
   const local = await context.progress.task("build the bundle", () => tools.loadBundle());
   const decided = await decideRecord(context, options, found, local);
   const hasClients = found.group?.rules.some(({ kind }) => kind === "clients");
@@ -78,7 +89,7 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   // data must tell its node to join.
   const launches = first.steps.some(({ kind }) => kind === "run-instance");
   const record =
-    found.record !== null && launches
+    found.record !== null && (launches || isRestoring(decided))
       ? await markBootstrapped(context, { ...found, record: decided })
       : decided;
   const plan = record === decided ? first : planFor(record);
@@ -93,6 +104,9 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   if (record.isPrivate) await warnIfVpcIsShutOut(context, cluster, clientCidrs ?? []);
   else if (keepsClients) await warnIfCallerIsShutOut(context, cluster);
   const stopsBackups = options.requested.backupTo === NO_BACKUPS && found.record !== null && !options.dryRun;
+  // A restore is not over before all nodes are members, even if all resources exist.
+  if (plan.steps.length === 0 && isRestoring(record) && !options.dryRun)
+    return finish(context, options, plan, found, record.backupTo);
   if (plan.steps.length === 0) {
     for (const line of nodeLines(cluster)) context.say(line);
     if (stopsBackups) await stopBackups(context, cluster);
@@ -105,7 +119,7 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
     if (backup === undefined && !stopsBackups) context.say("nothing to do");
     return 0;
   }
-  const attempt = { record, clientCidr: given?.join(",") };
+  const attempt = { record, clientCidr: given?.join(","), restore: options.restore };
   await withAdvice(account, attempt, () => preflight(account, cluster));
   const subnetAddresses = record.isPrivate ? await noteSubnetAddresses(context, record) : 0;
   const estimate = estimateCost({ ...record, nodes: record.nodes.length, subnetAddresses });
@@ -117,11 +131,19 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   }
   if (!(await context.mayGoOn(`Apply these ${plan.steps.length} steps?`, options.yes))) return 1;
   // The record does not hold the clients' blocks, and the run may stop before the security group does.
-  // The run may also stop before the record is stored, so the flags that protect the data are repeated.
+  // The run may also stop before the record is stored, so all settings are repeated.
+  const { nodes, instanceType, dataGb, subnets, private: isPrivate, instanceProfile } = options.requested;
   const again = [
     "up",
+    nodes && `--nodes ${nodes}`,
+    instanceType && `--instance-type ${instanceType}`,
+    dataGb && `--data-gb ${dataGb}`,
+    subnets && `--subnets ${subnets.join(",")}`,
+    isPrivate && "--private",
+    instanceProfile && `--instance-profile ${instanceProfile}`,
     record.hasTokens && "--auth",
     (record.backupTo !== undefined || stopsBackups) && `--backup-to ${record.backupTo ?? NO_BACKUPS}`,
+    options.restore && `--restore ${quoted(options.restore)}`,
     given !== null && `--client-cidr ${attempt.clientCidr}`,
   ]
     .filter(Boolean)
@@ -163,7 +185,7 @@ async function decideRecord(
   const bundle = { sha256: local.sha256, version: local.version };
   const basis =
     found.record === null
-      ? await recordOfNew(account, requested, found, bundle, tools.wallTime())
+      ? withRestore(context, await recordOfNew(account, requested, found, bundle, tools.wallTime()))
       : await withRequested(account, { ...found, record: found.record }, requested);
   const record = withTokensAndBackups(account, basis, found, requested, bundle);
   if (found.record === null) return record;
@@ -238,6 +260,8 @@ function showPlan(
   if (record.hasTokens) context.say("    clients need a token");
   const folder = backupFolder(account.cluster, record);
   if (folder !== undefined) context.say(`    hourly backups to ${folder}/`);
+  if (context.backup !== undefined && isRestoring(record))
+    context.say(`    restored from ${context.backup.file}, which has ${plural(context.backup.keys, "key")}`);
   context.say("Steps:");
   context.show(plan.steps);
   for (const line of costs) context.say(line);
@@ -276,6 +300,8 @@ async function finish(
     );
   }
   const cluster: DeployedCluster = { ...found, record };
+  // An instance that this run has started may have missed an update.
+  refuseMixedReleases(context, cluster);
   const ids = record.nodes.map(({ id }) => id).filter((id) => !plan.lost.includes(id));
   for (const line of nodeLines(cluster)) context.say(line);
   // A cluster that has lost a node needs its backups most, so a change of the bucket alone does not wait for that node.
@@ -289,6 +315,7 @@ async function finish(
     throw hasMoved ? withWayBack(context, cluster, error, backupToBefore) : error;
   };
   const ready = isDegraded ? null : await awaitHealth(context, cluster, ids, options.wait).catch(explain);
+  if (ready && isRestoring(record) && plan.lost.length === 0) await endRestore(context, cluster);
   const nodes = describeNodes(cluster);
   context.say("");
   if (record.hasTls) context.say(`${context.commandLine("ca")} > ca.pem`);
@@ -302,6 +329,10 @@ async function finish(
       ? `Not waiting. Run \`${context.commandLine("status")}\` to see when the nodes have elected a leader.`
       : `Run \`${context.commandLine("status")}\` to check the cluster, or \`${context.commandLine("destroy")}\` to delete it.`,
   );
+  if (ready === null && isRestoring(record))
+    context.say(
+      `Run \`${context.commandLine("up")}\` again then, to delete the uploaded copy of the backup.`,
+    );
   const isStarting = ready === null && plan.steps.some(({ kind }) => /^(run|start)-instance$/.test(kind));
   if (isStarting && record.backupTo !== undefined)
     context.say(`No backup was taken: run \`${context.commandLine("up")}\` again when the nodes are ready.`);

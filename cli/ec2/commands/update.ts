@@ -1,4 +1,5 @@
 import { messageOf, RaftLiteError } from "../../../shared/errors.ts";
+import { OLDEST_PEER } from "../../../shared/release.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { setTag } from "../apply/instances.ts";
 import { poll } from "../aws/pace.ts";
@@ -8,6 +9,7 @@ import { DeployContext } from "../context/deploy-context.ts";
 import type { Tools } from "../context/tools.ts";
 import type { ClusterHealth } from "../nodes/health.ts";
 import { askCluster, othersBehind, showHealth } from "../nodes/health.ts";
+import { incompatibleNodes } from "../nodes/releases.ts";
 import type { BundleName, ClusterRecord, DeployedCluster } from "../plan/model.ts";
 import type { NodeName } from "../plan/names.ts";
 import { BUNDLE_TAG } from "../plan/names.ts";
@@ -19,6 +21,7 @@ import { awaitHealth } from "./ready.ts";
 
 export interface UpdateOptions extends CommonOptions {
   readonly rollback?: boolean;
+  readonly dryRun?: boolean;
   readonly yes?: boolean;
   /** Seconds to wait for each node. */
   readonly wait: number;
@@ -31,55 +34,77 @@ const INSTALL_WITHIN_SECONDS = 300;
  * may still be starting.
  */
 const OTHERS_WITHIN_MS = 30_000;
-/** The releases whose bundle has no backup script. */
-const WITHOUT_BACKUPS = /^0\.[0-8]\./;
 
-/** `raft-lite ec2 update`: installs this version on one node at a time, the leader last. Stops at the first failure. */
+/**
+ * `raft-lite ec2 update`: installs this version on one node at a time, the leader last. Stops at the first failure. If the
+ * old and the new release cannot share a cluster, it restarts all nodes without waiting for the cluster in between.
+ */
 export function update(options: UpdateOptions, tools: Tools): Promise<number> {
   return DeployContext.run(options, tools, async (context) => {
     const found = await context.existing();
     context.remindOfRenewal(found);
     const { record } = found;
     const wanted = options.rollback ? rolledBack(record) : await updated(context, found);
-    const outdated = record.nodes
-      .map(({ id }) => id)
-      .filter((id) => instanceOf(found, id)?.bundle !== wanted.bundle.sha256);
+    const { bundle } = wanted;
+    const ids = record.nodes.map(({ id }) => id);
+    const outdated = ids.filter((id) => instanceOf(found, id)?.bundle !== bundle.sha256);
     const steps = preparation(found, wanted);
     if (outdated.length === 0 && steps.length === 0) {
       context.say("nothing to do");
-      context.document({ bundle: wanted.bundle, updated: [] });
+      context.document({ bundle, updated: [] });
       return 0;
     }
-    const order = leaderLast(outdated, await showHealth(context, found));
-    requireInstances(context, order, found);
-    context.say(
-      `${bundleText(wanted.bundle)} for ${order.join(", then ")}` +
-        `${order.length > 1 ? "; the leader transfers leadership before it stops" : ""}:`,
-    );
+    const health = await showHealth(context, found);
+    const isRolling = incompatibleNodes(found, bundle, health).length === 0;
+    if (isRolling) requireInstances(context, outdated, found);
+    // `up` refuses to start an instance among mixed releases, so the running instances cannot wait for the others.
+    const running = outdated.filter((id) => instanceOf(found, id)?.state === "running");
+    const order = leaderLast(running, health);
+    showPlan(context, bundle, order, isRolling);
     context.show(steps);
-    if (record.backupTo !== undefined && WITHOUT_BACKUPS.test(wanted.bundle.version))
-      context.say(
-        `warning: ${wanted.bundle.version} cannot take backups, ` +
-          `so backups to ${record.backupTo} will stop until the next \`${context.commandLine("update")}\``,
-      );
-    const question = `Update ${order.length} of ${record.nodes.length} nodes?`;
+    if (options.dryRun) {
+      context.document({ bundle, updated: [], dryRun: true, nodes: order, restartsAll: !isRolling });
+      return 0;
+    }
+    const question = isRolling
+      ? `Update ${order.length} of ${ids.length} nodes?`
+      : `Restart ${order.length} of ${ids.length} nodes, and interrupt the service?`;
     if (!(await context.mayGoOn(question, options.yes))) return 1;
-    await context.apply(found, steps, `Run \`${context.commandLine("update")}\` to resume.`);
+    await context.apply(found, steps, `${resumeAdvice(context, options)}.`);
+    const cluster = { ...found, record: wanted };
     const done: NodeName[] = [];
     for (const id of order) {
       try {
-        await updateNode(context, { ...found, record: wanted }, id, options.wait);
+        await updateNode(context, cluster, id, isRolling);
+        if (isRolling) await awaitHealth(context, cluster, [id], options.wait);
       } catch (error) {
-        throw stopped(context, id, done, error);
+        throw stopped(context, options, id, done, error);
       }
       done.push(id);
     }
-    context.say(
-      `${done.length === 1 ? "The node now runs" : "The nodes now run"} ${bundleText(wanted.bundle)}.`,
-    );
-    context.document({ bundle: wanted.bundle, updated: done });
+    if (!isRolling) {
+      requireInstances(context, ids, cluster);
+      await awaitHealth(context, cluster, ids, options.wait);
+    }
+    context.say(`${done.length === 1 ? "The node now runs" : "The nodes now run"} ${bundleText(bundle)}.`);
+    context.document({ bundle, updated: done });
     return 0;
   });
+}
+
+function showPlan(
+  context: DeployContext,
+  bundle: BundleName,
+  order: readonly NodeName[],
+  isRolling: boolean,
+): void {
+  if (!isRolling)
+    context.say(
+      `Releases before ${OLDEST_PEER} cannot run beside later ones, so all nodes restart without waiting for each other. ` +
+        "Their data is kept, but the cluster is unavailable until a majority has restarted.",
+    );
+  const handover = isRolling && order.length > 1 ? "; the leader transfers leadership before it stops" : "";
+  context.say(`${bundleText(bundle)} for ${order.join(", then ")}${handover}:`);
 }
 
 async function updated(context: DeployContext, cluster: DeployedCluster): Promise<ClusterRecord> {
@@ -138,6 +163,11 @@ function leaderLast(nodes: readonly NodeName[], { nodes: health, view }: Cluster
 function requireInstances(context: DeployContext, nodes: readonly NodeName[], found: DeployedCluster): void {
   const id = nodes.find((one) => instanceOf(found, one)?.state !== "running");
   if (id === undefined) return;
+  if (instanceOf(found, id)?.state === "pending")
+    throw new RaftLiteError(
+      "node-incomplete",
+      `the instance of ${id} is still starting: try again in a minute`,
+    );
   throw new RaftLiteError(
     "node-incomplete",
     `${id} has no running instance: run \`${context.commandLine("up")}\` first`,
@@ -148,18 +178,19 @@ async function updateNode(
   context: DeployContext,
   cluster: DeployedCluster,
   id: NodeName,
-  waitSeconds: number,
+  isRolling: boolean,
 ): Promise<void> {
   const { bundle } = cluster.record;
   const instance = instanceOf(cluster, id)!;
   await context.progress.task(`~ ${bundle.version} on ${id}`, async (note) => {
-    note("check the other nodes");
-    await requireOthers(context, cluster, id);
+    if (isRolling) {
+      note("check the other nodes");
+      await requireOthers(context, cluster, id);
+    }
     note("install");
     await install(context, instance.id, bundle);
     await setTag(context.account, instance.id, BUNDLE_TAG, bundle.sha256);
   });
-  await awaitHealth(context, cluster, [id], waitSeconds);
 }
 
 /** Throws unless all other nodes have caught up, so that two are never down at once. */
@@ -189,17 +220,22 @@ async function install(context: DeployContext, instanceId: string, bundle: Bundl
   throw new RaftLiteError("install-failed", `${result.status}: ${printable(said.at(-1) ?? "no output")}`);
 }
 
+function resumeAdvice(context: DeployContext, { rollback }: UpdateOptions): string {
+  return `Run \`${context.commandLine(rollback ? "update --rollback" : "update")}\` to resume`;
+}
+
 function stopped(
   context: DeployContext,
+  options: UpdateOptions,
   id: NodeName,
   done: readonly NodeName[],
   error: unknown,
 ): RaftLiteError {
   const before = done.length === 0 ? "no earlier node was changed" : `${done.join(", ")} already updated`;
+  const back = options.rollback ? "" : `, or \`${context.commandLine("update --rollback")}\` to roll back`;
   return new RaftLiteError(
     "update-stopped",
-    `stopped at ${id} (${before}): ${messageOf(error)}. Run \`${context.commandLine("update")}\` to resume, or ` +
-      `\`${context.commandLine("update --rollback")}\` to roll back`,
+    `stopped at ${id} (${before}): ${messageOf(error)}. ${resumeAdvice(context, options)}${back}`,
     { cause: error },
   );
 }

@@ -7,6 +7,7 @@ import type { DeployedCluster, FoundResources } from "../plan/model.ts";
 import type { DeployStep } from "../plan/steps.ts";
 import { stepText } from "../plan/steps.ts";
 import { storedAdminToken } from "../plan/tokens.ts";
+import type { VerifiedBackup } from "../preflight/verify-backup.ts";
 import { TaskDisplay } from "./progress.ts";
 import type { Tools } from "./tools.ts";
 
@@ -28,6 +29,8 @@ export class DeployContext {
   readonly progress: TaskDisplay;
   /** The token for requests to the nodes, once the cluster has been looked up; null if it has none. */
   token: string | null = null;
+  /** The file of `up --restore`, once it has been verified. */
+  backup: VerifiedBackup | undefined;
   readonly #json: boolean;
   /** The JSON document was written, so a later failure writes no second one. */
   #isDocumented = false;
@@ -124,7 +127,8 @@ export class DeployContext {
    */
   async apply(found: FoundResources, steps: readonly DeployStep[], advice: string): Promise<FoundResources> {
     const { loadBundle, issuer } = this.tools;
-    const work: ApplyContext = { account: this.account, found: { ...found }, loadBundle, issuer };
+    const { account, backup } = this;
+    const work: ApplyContext = { account, found: { ...found }, loadBundle, issuer, backup };
     for (const [done, step] of steps.entries()) {
       const title = stepText(step, this.account.names);
       try {

@@ -142,7 +142,10 @@ export async function lackingMembers(
     // Ignore the member list until a rejoining node has the cluster's log, because until then the list shows the old member
     // under the same id.
     const own = health.nodes.find((node) => node.id === id)?.status;
-    const members = rejoin && own?.clusterId === undefined ? null : await askMembers(context, cluster, id);
+    // The node that has restored a backup is at first the only one that can answer.
+    const except = !rejoin && cluster.record.restore?.node === id ? undefined : id;
+    const members =
+      rejoin && own?.clusterId === undefined ? null : await askMembers(context, cluster, except);
     if (!members?.some((one) => one.id === id && one.role === "voter"))
       lacking.push(`${id}: not a member yet`);
   }

@@ -23,7 +23,7 @@ export interface PlacedNode {
    * address, so a new interface must reuse it.
    */
   readonly privateAddress: string | null;
-  /** Set for a node that was added to a running cluster. `replaces`: the member that it replaces, or null. */
+  /** Set for a node that was added to a running cluster, and for all nodes of a restored one. `replaces`: the member that it replaces, or null. */
   readonly joins?: { readonly replaces: NodeName | null };
   /** Set once `replace --keep-id` was run for this node. */
   readonly rejoin?: Rejoin;
@@ -73,6 +73,11 @@ export interface ClusterRecord {
   readonly hasTokens?: boolean;
   /** `s3://BUCKET/PREFIX` for the hourly backups, without a final slash. */
   readonly backupTo?: string;
+  /**
+   * Set if `up --restore` created the cluster: the backup's SHA-256, and the node that restores it. The other nodes join that
+   * one. The restore is over once `isFounded` is set.
+   */
+  readonly restore?: { readonly sha256: string; readonly node: NodeName };
   /** The bundle that all nodes should run. */
   readonly bundle: BundleName;
   /** What the nodes ran before the last update. */
@@ -161,7 +166,12 @@ export interface FoundResources {
   readonly tokens?: string;
   /** Absent if the record describes a cluster without TLS. */
   readonly tls?: FoundTls;
-  readonly bucket: { readonly bundles: readonly string[]; readonly isTagged: boolean } | null;
+  readonly bucket: {
+    readonly bundles: readonly string[];
+    /** Whether it holds the backup of `up --restore`. */
+    readonly hasBackup?: boolean;
+    readonly isTagged: boolean;
+  } | null;
   readonly role: { readonly policy: string | null } | null;
   readonly profile: { readonly hasRole: boolean } | null;
   /** Set if IAM refused to say whether the role and the profile exist. Only a plan that needs to know throws it. */

@@ -141,6 +141,9 @@ export function bundleKey(sha256: string): string {
   return `bundles/${sha256}.tar.gz`;
 }
 
+/** How the key of an uploaded backup begins. It is among the bundles, so that the policies for those cover it. */
+export const BACKUP_KEY_PREFIX = "bundles/backup-";
+
 /** Returns the error for a resource that has one of the cluster's names, but not the cluster's tag. */
 export function nameTaken(resource: string): RaftLiteError {
   return new RaftLiteError(

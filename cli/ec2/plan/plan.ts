@@ -128,12 +128,21 @@ function planIdentity({ record, rolePolicy }: Wanted, found: FoundResources): De
   if (!found.bucket?.bundles.includes(record.bundle.sha256)) {
     steps.push({ kind: "upload-bundle", bundle: record.bundle });
   }
+  steps.push(...planBackup(record, found));
   if (record.instanceProfile !== undefined) return steps;
   if (found.role === null) steps.push({ kind: "create-role" });
   if (found.role?.policy !== rolePolicy) steps.push({ kind: "write-role-policy" });
   if (found.profile === null) steps.push({ kind: "create-profile" });
   if (!found.profile?.hasRole) steps.push({ kind: "add-role-to-profile" });
   return steps;
+}
+
+/** Keeps the backup of `up --restore` in the bucket for as long as the cluster is not founded. */
+export function planBackup({ restore, isFounded }: ClusterRecord, { bucket }: FoundResources): DeployStep[] {
+  if (restore === undefined) return [];
+  const { sha256 } = restore;
+  if (isFounded) return bucket?.hasBackup ? [{ kind: "delete-backup", sha256 }] : [];
+  return bucket?.hasBackup ? [] : [{ kind: "upload-backup", sha256 }];
 }
 
 function planGroup({ record, clientCidrs }: Wanted, found: FoundResources): DeployStep[] {

@@ -14,10 +14,8 @@ import type { ClusterRecord } from "./model.ts";
 import type { Ec2Line } from "./names.ts";
 import { isNodeId } from "./names.ts";
 
-const bundle = object({
-  version: text,
-  sha256: (value): value is string => text(value) && /^[0-9a-f]{64}$/.test(value),
-});
+const sha256 = (value: unknown): value is string => text(value) && /^[0-9a-f]{64}$/.test(value);
+const bundle = object({ version: text, sha256 });
 const joins = optional(object({ replaces: orNull(isNodeId) }));
 const stages = [
   object({ count, stage: only("asked"), oldInstance: orNull(text), oldVolumes: listOf(text) }),
@@ -38,6 +36,7 @@ const isRecord = object({
   hasTokens: optional(flag),
   // The value becomes part of a shell command.
   backupTo: optional((value): value is string => text(value) && /^s3:\/\/[\w./=@+-]+$/.test(value)),
+  restore: optional(object({ sha256, node: isNodeId })),
   isRolledBack: flag,
   bundle,
   previousBundle: orNull(bundle),

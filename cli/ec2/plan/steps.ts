@@ -14,6 +14,7 @@ export type DeployStep =
   | { readonly kind: "write-certificate" | "delete-certificate" | "delete-ca" }
   | { readonly kind: "create-tokens" | "delete-tokens" }
   | { readonly kind: "upload-bundle"; readonly bundle: BundleName }
+  | { readonly kind: "upload-backup" | "delete-backup"; readonly sha256: string }
   | { readonly kind: "create-role" | "write-role-policy" | "create-profile" | "add-role-to-profile" }
   | { readonly kind: "create-group"; readonly vpcId: string }
   | { readonly kind: "open-port" | "close-port"; readonly rule: OwnRule }
@@ -58,6 +59,8 @@ const TEXTS: { readonly [Kind in DeployStep["kind"]]: (step: StepOf<Kind>, names
     "create-bucket": (_, { bucket }) => `+ bucket ${bucket}, private`,
     "tag-bucket": (_, { bucket }) => `~ tags of the bucket ${bucket}`,
     "upload-bundle": ({ bundle }) => `+ bundle ${bundleText(bundle)} in the bucket`,
+    "upload-backup": () => "+ backup in the bucket, until all nodes have its data",
+    "delete-backup": () => "- backup in the bucket",
     "create-role": (_, { role }) => `+ instance role ${role}`,
     "write-role-policy": (_, { role }) =>
       `~ permissions of ${role}: own secret, own bundles, Systems Manager`,

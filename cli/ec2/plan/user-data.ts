@@ -56,6 +56,8 @@ export interface NodeLaunch {
   readonly tokensParameter?: string | undefined;
   /** The S3 URL of the folder for hourly backups. */
   readonly backupFolder?: string | undefined;
+  /** The S3 URL of a backup that the node restores before its first start, if its volume is empty. */
+  readonly restoreFrom?: string | undefined;
 }
 
 /**
@@ -124,6 +126,7 @@ function environmentFile(launch: NodeLaunch): string {
     // The token file is not a flag in the unit, because the unit of another release could lack it and start an open node.
     // With the variable, a node whose release does not fetch the file fails to start.
     ...(tokensParameter && { RAFT_AUTH_PARAMETER: tokensParameter, RAFT_TOKEN_FILE: TOKEN_FILE }),
+    ...(launch.restoreFrom && { RAFT_RESTORE_FROM: launch.restoreFrom }),
     AWS_REGION: launch.region,
   });
   const lines = variables.map(([name, value]) => `${name}=${plain(name, value)}\n`);

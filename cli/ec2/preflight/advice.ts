@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
+import { quoted } from "../../support/terminal/shell-text.ts";
 import type { Account } from "../aws/account.ts";
 import { findInstances } from "../aws/discover.ts";
 import { awsReason, rawError } from "../aws/explain.ts";
@@ -17,6 +18,8 @@ interface LaunchAttempt {
   readonly replacing?: string;
   /** The `--client-cidr` of `up`, which the record does not hold. */
   readonly clientCidr?: string | undefined;
+  /** The file of `up --restore`. */
+  readonly restore?: string | undefined;
 }
 
 /** Runs `work`. If that meets a limit, throws the error with the command that gets around the limit, if there is one. */
@@ -48,8 +51,9 @@ async function remedyFor(
 ): Promise<string | null> {
   const { record, replacing } = attempt;
   const instances = await findInstances(account);
+  const restoring = attempt.restore === undefined ? "" : ` --restore ${quoted(attempt.restore)}`;
   const upLine = async (change: RequestedCluster): Promise<string> =>
-    `\`${account.commandLine(await upWords(account, record, change, attempt.clientCidr))}\``;
+    `\`${account.commandLine((await upWords(account, record, change, attempt.clientCidr)) + restoring)}\``;
   if (error.details.limit === "addresses") {
     if (replacing !== undefined || !hasNoInstance({ instances })) return null;
     return `deploy without Elastic IPs (for clients in the VPC only): ${await upLine({ private: true })}`;
@@ -75,8 +79,8 @@ async function remedyFor(
   const lacking = record.nodes.filter(({ id }) => !running.some(({ node }) => node === id));
   const instanceType = await typeFor(Math.max(1, lacking.length), free);
   if (instanceType !== null) return `use ${instanceType}: ${await upLine({ instanceType })}`;
-  // Starting over would interrupt a cluster that serves.
-  if (record.isFounded || running.length === 0) return null;
+  // Starting over would interrupt a cluster that serves, and a restore refuses the volumes that `destroy` keeps.
+  if (record.isFounded || record.restore !== undefined || running.length === 0) return null;
   const forAll = await typeFor(
     record.nodes.length,
     free +

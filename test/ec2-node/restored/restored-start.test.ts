@@ -7,7 +7,7 @@ import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
 import { reservePorts } from "../../../cli/lab/harness/ports.ts";
 import { openNodeStorage } from "../../../ec2-node/disk/storage.ts";
 import { parsePeers } from "../../../ec2-node/options/peers.ts";
-import type { Joiner, StartedNode } from "../../../ec2-node/restored/joiners.ts";
+import type { Joiner } from "../../../ec2-node/restored/joiners.ts";
 import { checkRestoredStart, RestoredStartError } from "../../../ec2-node/restored/restored-start.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { call } from "../../support/process/http.ts";
@@ -56,7 +56,7 @@ afterAll(() => rmSync(root, { recursive: true }));
 async function joiners(
   directory: string,
   list: readonly string[],
-  settings: Partial<StartedNode> = {},
+  settings: Partial<Parameters<typeof checkRestoredStart>[1]> = {},
 ): Promise<readonly Joiner[] | null> {
   const place = { host: "0.0.0.0", port: 8000, clientPort: null, advertise: null };
   const node = { id: "A", ...place, dataDirectory: "data/A", peers: parsePeers(list), joins: null };
@@ -74,6 +74,12 @@ async function joiners(
 
 const ports = async (...given: Parameters<typeof joiners>) =>
   (await joiners(...given))?.map(({ port }) => port) ?? null;
+
+test("a restored node starts with --join only if a deployment tool has made it the first one", async () => {
+  const list = ["B=10.0.0.2:8000", "C=10.0.0.3:8000"];
+  expect(await joiners("alone", list, { joins: {} })).toEqual([]);
+  expect(await joiners("alone", list, { joins: {}, startsRestored: true })).toBeNull();
+});
 
 test("`startNode` on a restored backup fails if it lists peers that are not members yet, and the data stays usable", {
   tags: "long",

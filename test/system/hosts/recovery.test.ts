@@ -131,21 +131,24 @@ describe.skipIf(whyNoHosts() !== null)("tokens and backups on EC2", { timeout: L
     const block = readFileSync(join(CHECKOUT, "docs/operating/ec2.md"), "utf8")
       .split("### Restore")[1]!
       .split("```")[1]!;
-    let output = "";
+    let backup = "";
     for (const [, words, target] of block.matchAll(/^raft-lite (.*?)(?: > (\S+))?(?: +#.*)?$/gm)) {
       const line = words!
-        .replace(/backup\.gz|keys\.json|ca\.pem|token$/g, file)
-        .replace("https://ADDRESS:8000", url)
+        .replace("backup.gz", file)
         .replace("BUCKET/PREFIX", "safe/raft")
         .replace("ec2 destroy", "$& --yes")
         .replace("ec2 up", `$& --yes --json --client-cidr ${OPERATOR}`);
-      output = (await cli(line)).stdout;
+      const output = (await cli(line)).stdout;
       if (target) writeFileSync(file(target), output);
-      if (line.startsWith("ec2 up")) url = JSON.parse(output).nodes[0].url;
+      if (line.startsWith("ec2 up"))
+        ({
+          backup,
+          nodes: [{ url }],
+        } = JSON.parse(output));
     }
     copyFileSync(file("ca.pem"), file("ca"));
     expect((await kv("export ")).stdout).toBe(exported);
-    expect((await cli(`kv export --from ${inS3(JSON.parse(output).backup)}`)).stdout).toBe(exported);
+    expect((await cli(`kv export --from ${inS3(backup)}`)).stdout).toBe(exported);
     expect(volumes()).toHaveLength(3);
 
     await cli("ec2 destroy --delete-data --yes");

@@ -1,6 +1,8 @@
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, onTestFinished, test } from "vitest";
 import { operatorPolicy } from "../../../../cli/ec2/aws/policies.ts";
+import { Sandbox } from "../../../support/process/sandbox.ts";
 import { questionsOf } from "../support/authorization.ts";
+import { backupFile } from "../support/backup-file.ts";
 import { bundleOf, Deployment } from "../support/deployment.ts";
 import type { Policy } from "../support/iam-evaluator.ts";
 import { isAllowed } from "../support/iam-evaluator.ts";
@@ -45,6 +47,15 @@ describe("the operator's policy", () => {
   test("the operator's policy allows every request of `up`, `status`, `update`, `replace`, `authorize` and `destroy`", async () => {
     const d = await wholeLife();
     expect(new Set(d.cloud.calls.map(({ operation }) => operation)).size).toBeGreaterThan(40);
+    expect(refused(d, policyFor(d, "raft-lite"))).toEqual([]);
+  });
+
+  test("the operator's policy allows every request of `up --restore`", async () => {
+    const sandbox = new Sandbox();
+    onTestFinished(() => sandbox.dispose());
+    const d = new Deployment();
+    mocked = mockClients(d.cloud);
+    expect((await d.up({ restore: await backupFile(sandbox, "monday") })).error).toBeNull();
     expect(refused(d, policyFor(d, "raft-lite"))).toEqual([]);
   });
 

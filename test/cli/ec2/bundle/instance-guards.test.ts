@@ -148,6 +148,47 @@ describe.runIf(CAN_RUN)("the scripts of a release", { tags: "long" }, () => {
     expect(state()).toBe("old new old older data");
   });
 
+  /** Like `updating`, for the first installation on an instance that was told to restore a backup. */
+  function restoring() {
+    const { machine, install } = updating();
+    machine.replace("aws", 'echo backup >"$4"');
+    machine.replace("raft-lite", '[ "$1" != restore ] || cp "$2" "$4/raft.sqlite"');
+    machine.shell(`
+      cp bin/raft-lite ${RELEASES}/new
+      rm opt/raft-lite/current var/lib/raft-lite/node/log
+      echo RAFT_RESTORE_FROM=s3://bucket/key >>etc/raft-lite/node.env`);
+    return { machine, install, data: () => machine.shell("cd var/lib/raft-lite; grep -r . || true") };
+  }
+
+  test.for([
+    ["an empty volume", "", "node/raft.sqlite:backup"],
+    ["a volume with data", "echo data >var/lib/raft-lite/node/raft.sqlite", "node/raft.sqlite:data"],
+    [
+      "a volume that was wiped after the first installation",
+      `ln -s ~/${RELEASES}/old opt/raft-lite/current`,
+      "",
+    ],
+  ] as const)(
+    "only the first installation restores, and only onto an empty volume: %s",
+    ([, prepare, left]) => {
+      const { machine, install, data } = restoring();
+      using _ = machine;
+      machine.shell(prepare);
+      expect([install().status, data()]).toEqual([0, left]);
+    },
+  );
+
+  test.for([
+    ["download", "bin/aws", "cannot be fetched"],
+    ["restore", `${RELEASES}/new/raft-lite`, "cannot be restored"],
+  ] as const)("the node does not start if the %s of its backup fails", ([, program, reason]) => {
+    const { machine, install, data } = restoring();
+    using _ = machine;
+    machine.shell(`printf '#!/bin/sh\\n[ "$1" = --version ]' >${program}`);
+    expect(install()).toEqual({ status: 1, output: expect.stringContaining(reason) });
+    expect([data(), machine.run("ls opt/raft-lite/current").status]).toEqual(["", 2]);
+  });
+
   test("a download with another checksum is not installed", () => {
     using machine = new BootMachine(new Uint8Array());
     machine.replace("aws", 'cp ~/bundle.tar.gz "$4"');

@@ -1,5 +1,7 @@
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, onTestFinished, test } from "vitest";
 import { CLUSTER_TAG, KEEP_ID_FILE, REPLACED_TAG } from "../../../../cli/ec2/plan/names.ts";
+import { Sandbox } from "../../../support/process/sandbox.ts";
+import { backupFile } from "../support/backup-file.ts";
 import type { Run } from "../support/deployment.ts";
 import { bundleOf, Deployment } from "../support/deployment.ts";
 import type { CloudOptions } from "../support/fake-cloud.ts";
@@ -28,6 +30,8 @@ function state({ cloud, nodes }: Deployment) {
     ingress: ingress(cloud).map((rule) => rule.replace(/sg-\w+/, "the group")),
     disks: [...nodes.disks.values()].toSorted(),
     problems,
+    restores: nodes.restored.size,
+    releases: nodes.nodes().map(({ instance }) => nodes.installed.get(instance.id)?.sha256),
     // Count all resources ever created, to detect a resource that was created twice.
     made: ["i", "vol", "eni", "eipalloc", "sg"].map((kind) => [kind, cloud.world.made.get(kind)]),
   };
@@ -99,6 +103,28 @@ describe("an ec2 command that is killed at any AWS request and rerun reaches the
         await d.up();
       },
       (d) => d.up({ requested: { nodes: 5 } }),
+    );
+  });
+
+  test("`ec2 up --restore` can be killed at any AWS request and rerun", async () => {
+    const sandbox = new Sandbox();
+    onTestFinished(() => sandbox.dispose());
+    const restore = await backupFile(sandbox, "monday");
+    const { wanted } = await sweep(
+      async () => {},
+      (d) => d.up({ restore }),
+    );
+    expect(wanted.restores).toBe(1);
+  });
+
+  test("`ec2 update` from release 0.11 can be killed at any AWS request and rerun", async () => {
+    await sweep(
+      async (d) => {
+        d.bundle = bundleOf("old", "0.11.0");
+        await d.up();
+        d.bundle = bundleOf("new");
+      },
+      (d) => d.update(),
     );
   });
 

@@ -3,7 +3,6 @@ import { ec2Command } from "../../../../cli/commands/ec2-command.ts";
 import { REPLACED_TAG } from "../../../../cli/ec2/plan/names.ts";
 import { commandLine } from "../../../../cli/support/terminal/shell-text.ts";
 import type { Deployment } from "../support/deployment.ts";
-import { bundleOf } from "../support/deployment.ts";
 import { instanceOf, launchOf, onCloud, running } from "../support/on-cloud.ts";
 
 const KEEP = { keepId: true };
@@ -200,21 +199,6 @@ describe("`ec2 replace --keep-id` is refused before anything is changed", () => 
     const d = await wiped();
     d.nodes.operator = "203.0.113.99";
     await expectRefusal(d, "majority-in-danger", "ec2 authorize");
-  });
-
-  test("`--keep-id` is refused if the cluster version is below 5, the first that can reuse a node id", async () => {
-    const d = await wiped();
-    d.nodes.level = 3;
-    await expectRefusal(d, "level-too-low", "the cluster is at level 3");
-  });
-
-  test("--keep-id is refused during an unfinished rollback", async () => {
-    const d = await running();
-    d.bundle = bundleOf("second");
-    await d.update();
-    d.nodes.wipe("B");
-    expect((await d.update({ rollback: true })).error).toMatchObject({ code: "update-stopped" });
-    await expectRefusal(d, "level-too-low", "unfinished rollback");
   });
 
   test("--keep-id is refused for a node that was already replaced or never joined", async () => {

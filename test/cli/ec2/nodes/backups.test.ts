@@ -161,20 +161,6 @@ test("without a quorum, a failed backup is not blamed on the bucket", async () =
   expect(error?.message).not.toContain("bucket");
 });
 
-test.each([
-  ["0.8.0", true],
-  ["0.9.0", false],
-  ["0.10.0", false],
-])("a rollback to %s warns that backups stop: %s", async (version, warns) => {
-  const d = onCloud();
-  d.bundle = { ...bundleOf("old"), version };
-  await d.up();
-  d.bundle = bundleOf("new");
-  await d.update();
-  await d.up({ requested });
-  expect((await d.update({ rollback: true })).stdout.includes("cannot take backups")).toBe(warns);
-});
-
 test("if `up` times out after a change of the bucket, it says that backups have stopped", async () => {
   const d = onCloud();
   await d.up({ requested });

@@ -4,10 +4,11 @@ import type { NodeReport, ReportedStatus } from "../../../../cli/support/cluster
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import type { MemberStatus } from "../../../../shared/node/api.ts";
 import { wipedRefusal } from "../../../../shared/node/peers/identity/peer-refusals.ts";
-import { AUTOMATIC_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../../shared/raft/level.ts";
+import { mayBePeer } from "../../../../shared/release.ts";
 import type { Instance } from "./ec2-instance.ts";
 import { FakeBackups } from "./fake-backups.ts";
 import type { FakeCloud } from "./fake-cloud.ts";
+import { isAllowed } from "./iam-evaluator.ts";
 import type { CommandOutcome } from "./ssm-commands.ts";
 
 /** From "running" until a node answers, its bundle fetched and its volume mounted. */
@@ -32,6 +33,8 @@ interface Told {
   readonly certificateParameter: string;
   readonly tokensParameter: string;
   readonly backupFolder: string;
+  /** The S3 URL of the backup to restore, or "". */
+  readonly restoreFrom: string;
   readonly scheme: "http" | "https";
   readonly bundle: { readonly bucket: string; readonly key: string; readonly sha256: string };
 }
@@ -62,7 +65,10 @@ export class FakeNodes {
   readonly waiting = new Set<string>();
   /** Ids of nodes that only their peers reach. */
   readonly hidden = new Set<string>();
-  level = AUTOMATIC_LEVEL;
+  /** The release of each bundle, by its hash. */
+  readonly versions = new Map<string, string>();
+  /** The backup that was restored onto each volume. */
+  readonly restored = new Map<string, Buffer>();
   /** The hash of a bundle that fails to run. */
   brokenBundle: string | null = null;
   /** The node that first used each volume. The data directory belongs to that node forever. */
@@ -150,7 +156,8 @@ export class FakeNodes {
   }
 
   #statusOf(node: Node, nodes: readonly Node[]): { status: ReportedStatus; healthy: boolean } {
-    const { leader, members } = this.#clusterOf(node, nodes);
+    const { leader: elected, members } = this.#clusterOf(node, nodes);
+    const leader = elected && this.#arePeers(node, elected) ? elected : undefined;
     const { id } = node.launched;
     const isMember = members.get(id) === node.launched.volumeId;
     const isWiped = !isMember && members.get(id) != null && !this.#keepsId(node);
@@ -165,13 +172,39 @@ export class FakeNodes {
       logLength: 1,
       commitIndex: 0,
       lastIndex: 3,
+      ...(leader !== elected && { lacksEntries: true }),
       clusterSize: others.length + 1,
       peers: others.map((other) => ({ id: other, address: "", lag: 0 })),
       quiet: false,
+      version: this.#versionOf(node),
       problem: isWiped ? wipedRefusal(id, others[0]!).message : null,
-      ...(isMember && { clusterId: "fake", level: this.level }),
+      ...(isMember && { clusterId: "fake" }),
     };
     return { status, healthy: isMember && leader !== undefined };
+  }
+
+  #versionOf({ instance }: Node): string {
+    return this.versions.get(this.installed.get(instance.id)?.sha256 ?? "") ?? "";
+  }
+
+  #arePeers(one: Node, other: Node): boolean {
+    return mayBePeer(this.#versionOf(one)) === mayBePeer(this.#versionOf(other));
+  }
+
+  /** Restores the backup as a cluster of one. Returns false if the instance cannot fetch it. */
+  #restore(instance: Instance, { id, volumeId, restoreFrom, secretParameter }: Told): boolean {
+    const [, bucket = "", key = ""] = /^s3:\/\/([^/]+)\/(.+)$/.exec(restoreFrom) ?? [];
+    const stored = this.#cloud.s3.buckets.get(bucket)?.objects.get(key);
+    const policies = instance.profile === null ? [] : this.#cloud.iam.policiesOf(instance.profile);
+    const arn = `arn:aws:s3:::${bucket}/${key}`;
+    if (
+      stored === undefined ||
+      !policies.some((text) => isAllowed(JSON.parse(text), "s3:GetObject", arn, {}))
+    )
+      return false;
+    this.restored.set(volumeId, Buffer.from(stored.body));
+    this.#members.set(secretParameter, new Map([[id, volumeId]]));
+    return true;
   }
 
   #keepsId({ launched, instance }: Node): boolean {
@@ -190,8 +223,8 @@ export class FakeNodes {
       return { exitCode: 0, stdout: JSON.stringify(this.#membersAt(node)), stderr: "" };
     }
     const { status, healthy } = this.#statusOf(node, nodes);
-    const { logLength, lastIndex, clusterSize, peers, quiet, problem, clusterId, level, ...shown } = status;
-    const raft = { lastIndex, clusterSize, peers, quiet, problem, clusterId, level };
+    const { logLength, lastIndex, clusterSize, peers, quiet, problem, clusterId, version, ...shown } = status;
+    const raft = { lastIndex, clusterSize, peers, quiet, problem, clusterId, version };
     const body = JSON.stringify({ ...shown, log: [], logStart: logLength, raft });
     return { exitCode: 0, stdout: `${body}\n${healthy ? 200 : 503}`, stderr: "" };
   }
@@ -231,6 +264,8 @@ export class FakeNodes {
     if (running === null) return "has no bundle";
     if (running.sha256 === this.brokenBundle) return "crashes";
     if (now < running.since + RESTART_MS) return "starts again";
+    if (launched.restoreFrom && !this.disks.has(volume.id) && !this.#restore(instance, launched))
+      return "has no backup";
     this.disks.set(volume.id, launched.id);
     return null;
   }
@@ -304,7 +339,7 @@ export class FakeNodes {
         node.launched.advertise ===
         `${node.launched.scheme}://${this.#privateOf(node.instance)}:${node.launched.port}`;
       if (this.waiting.has(id)) continue;
-      if (joins && this.#keepsId(node) && this.level >= LEVEL_WITH_REUSED_IDS) {
+      if (joins && this.#keepsId(node)) {
         members.set(id, volumeId);
         this.#rejoined.add(node.instance.id);
       }
@@ -332,6 +367,7 @@ export class FakeNodes {
           isIn(other) &&
           (members.size === 0 || members.has(other.launched.id)) &&
           this.#isKnownTo(candidate, other) &&
+          this.#arePeers(candidate, other) &&
           this.#letsNodes(other.instance, candidate.instance, other.launched.port),
       );
       return (reached.length + 1) * 2 > size;
@@ -425,6 +461,7 @@ function readUserData(text: string): Told {
     certificateParameter: variable("RAFT_CERTIFICATE_PARAMETER"),
     tokensParameter: variable("RAFT_AUTH_PARAMETER"),
     backupFolder: new RegExp(`- path: ${BACKUP_TO_FILE}\n.*\n.*\n +(.*)`).exec(text)?.[1] ?? "",
+    restoreFrom: variable("RAFT_RESTORE_FROM"),
     scheme: variable("RAFT_TLS_FLAGS") === "" ? "http" : "https",
     bundle: { bucket, key, sha256 },
   };
