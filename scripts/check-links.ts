@@ -6,7 +6,9 @@ import { brokenReferences } from "./references.ts";
 const NOT_WRITTEN = /^(node_modules|dist|api-reference|coverage|lab-report|failed-histories)$/;
 const files = globSync(["**/*", ".ci/*"], { exclude: (path) => NOT_WRITTEN.test(path) })
   .filter((path) => statSync(path).isFile())
-  .map((path) => path.replaceAll("\\", "/"));
+  .map((path) => path.replaceAll("\\", "/"))
+  // The frozen programs name the files and pages of their own release.
+  .filter((path) => !/^test\/package\/programs-0\.12\/(?!README)/.test(path));
 const checkout = { files, read: (file: string) => readFileSync(file, "utf8") };
 const problems = brokenReferences(checkout);
 for (const problem of problems) console.error(problem);

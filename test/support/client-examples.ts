@@ -12,3 +12,10 @@ export function withClientSetup([first = "", ...others]: readonly string[]): str
     ...others.filter((example) => !example.includes("cloudflare:workers")).map((example) => setup + example),
   ];
 }
+
+/** Returns the lines that an example prints, according to its comments. */
+export function promisedOutput(source: string): string[] {
+  return [...source.matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].flatMap(([, said]) =>
+    said!.split(", then "),
+  );
+}
