@@ -108,7 +108,6 @@ type ListedCode =
   | "bad-configuration"
   | "internal"
   | "no-copy"
-  | "no-members"
   | "snapshots-not-supported"
   // Between nodes
   | "foreign-cluster"

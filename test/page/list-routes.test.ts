@@ -41,29 +41,21 @@ function benchWith(keys: readonly string[]): Bench {
 const numbered = (count: number, name: (number: string) => string) =>
   Array.from({ length: count }, (_, at) => name(String(at).padStart(5, "0")));
 
-test.each(["with", "without"])(
-  "a paginated list returns each key and folder once, for a store %s the `openList` method",
-  async (kind) => {
-    const names = numbered(120, (number) => (Number(number) % 7 === 0 ? `a/${number}/` : `a/${number}`));
-    const inner = names.flatMap((name) => (name.endsWith("/") ? [`${name}x`, `${name}y/z`] : name));
-    const { store } = benchWith(["/", "a", "a/", "a//b", ...inner, "\uffff", "😀"]);
-    const { get, scanKeys } = store;
-    const older = { get: get.bind(store), scanKeys: scanKeys.bind(store) } as StoreReader;
-    const { ask, pages } = asker(kind === "with" ? store : older);
-    expect(await pages("list")).toEqual([["/", "a", "a/", "\uffff", "😀"]]);
-    expect(await pages("list", { folder: "a/" })).toEqual([
-      ["a/", "a//", ...names.slice(0, 48)],
-      names.slice(48, 98),
-      names.slice(98),
-    ]);
-    expect((await ask("list", { folder: "a/" })).slice(0, 2)).toMatchObject([
-      { key: "a/" },
-      { folder: "a//" },
-    ]);
-    expect(await ask("list", { after: "\uffff" })).toMatchObject([{ key: "😀" }]);
-    expect(await ask("list", { folder: "a/", after: "b" })).toEqual([]);
-  },
-);
+test("a paginated list returns each key and folder once", async () => {
+  const names = numbered(120, (number) => (Number(number) % 7 === 0 ? `a/${number}/` : `a/${number}`));
+  const inner = names.flatMap((name) => (name.endsWith("/") ? [`${name}x`, `${name}y/z`] : name));
+  const { store } = benchWith(["/", "a", "a/", "a//b", ...inner, "\uffff", "😀"]);
+  const { ask, pages } = asker(store);
+  expect(await pages("list")).toEqual([["/", "a", "a/", "\uffff", "😀"]]);
+  expect(await pages("list", { folder: "a/" })).toEqual([
+    ["a/", "a//", ...names.slice(0, 48)],
+    names.slice(48, 98),
+    names.slice(98),
+  ]);
+  expect((await ask("list", { folder: "a/" })).slice(0, 2)).toMatchObject([{ key: "a/" }, { folder: "a//" }]);
+  expect(await ask("list", { after: "\uffff" })).toMatchObject([{ key: "😀" }]);
+  expect(await ask("list", { folder: "a/", after: "b" })).toEqual([]);
+});
 
 test("a paginated search resumes where the last request stopped, and finds every match once", {
   tags: "long",

@@ -129,11 +129,11 @@ describe("a token", () => {
         ["POST", "/chaos/stop"],
       ] as [string, string, string?][])
         expect(await said(app, ...request)).toMatch(/^403 .*token app may not/);
-      for (const path of ["/status", "/v1/observe", "/v1/observe/keys"]) {
+      for (const path of ["/status", "/v1/observe", "/v1/observe/list?search=a"]) {
         expect(await said(admin, "GET", path)).toContain("private");
         expect(await said(app, "GET", path)).toMatch(/^200 (?!.*private)/s);
       }
-      expect(await said(app, "GET", "/v1/observe/keys")).toContain("app/a");
+      expect(await said(app, "GET", "/v1/observe/list?search=a")).toContain("app/a");
       expect(await said(admin, "POST", "/chaos/stop")).toMatch(/^200/);
     });
   });

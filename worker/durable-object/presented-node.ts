@@ -21,7 +21,6 @@ export function presented(
   });
   return {
     id: node.id,
-    acceptsCalls: node.acceptsCalls,
     get firstIndex() {
       return node.firstIndex;
     },

@@ -43,7 +43,7 @@ export class KeyFeed {
     const stepsRead = readMeter(store);
     const found = store.get(this.#key);
     const row = found && { key: this.#key, ...found };
-    const line = new StateLine(row, currentIndex(this.#context), store.hasLocks);
+    const line = new StateLine(row, currentIndex(this.#context));
     pacer.spend(stepsRead() + 2 * stepsToWrite(line));
     this.#line = new WeakRef(line);
     return line;

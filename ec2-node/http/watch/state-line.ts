@@ -13,8 +13,8 @@ export class StateLine {
   /** The position in `chunk` after the index. */
   readonly #restAt: number;
 
-  constructor(row: StoredKey | null, index: number, hasLocks: boolean | undefined) {
-    const rest = `,"KV":${row === null ? "null" : rowText(row, hasLocks)}}\n`;
+  constructor(row: StoredKey | null, index: number) {
+    const rest = `,"KV":${row === null ? "null" : rowText(row)}}\n`;
     const restBytes = Buffer.byteLength(rest);
     const start = chunkStart(index, restBytes);
     this.version = versionOf(row);

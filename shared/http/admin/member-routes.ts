@@ -1,5 +1,4 @@
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
-import { httpError } from "../http-error.ts";
 import { requestOptions } from "../parameters.ts";
 import { jsonReply } from "../reply.ts";
 
@@ -14,7 +13,6 @@ export function removeMemberRoute(context: RouteContext): RouteHandler {
 }
 
 async function answer({ node, host, audit }: RouteContext, request: RoutedRequest, remove: string | null) {
-  if (node.members === undefined) throw httpError(501, "no-members", "this node cannot list members");
   const members = node.members(remove, requestOptions(request).timeoutMs);
   if (remove !== null) audit?.(request, { op: "remove-member", member: remove }, members);
   return jsonReply(host, await members);

@@ -10,8 +10,8 @@ import { encodeSessionCommand, isSessionId } from "../../store/commands/session-
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../store/commands/transaction.ts";
 import { fieldsOf, isCount } from "../../util/json.ts";
 import { checkedSteps } from "../access/checks.ts";
-import { answerCommitted, checkAcceptsCalls, submit } from "../command/client-command.ts";
-import type { LockContext, RoutedRequest, StoreReader } from "../context.ts";
+import { answerCommitted, submit } from "../command/client-command.ts";
+import type { HttpContext, RoutedRequest, StoreReader } from "../context.ts";
 import { withHeaders } from "../host.ts";
 import { headersOf, jsonReply } from "../reply.ts";
 import { answerWrite } from "./transaction-route.ts";
@@ -31,11 +31,10 @@ const MAX_PAGES = 32;
 
 /** Creates a session with a new id. `more`: further fields of the response. */
 export async function createSession(
-  context: LockContext,
+  context: HttpContext,
   { request, options, terms }: SessionCreation,
   more: object = {},
 ): Promise<Response> {
-  if (options.call !== undefined) checkAcceptsCalls(context);
   // The call id, if present, becomes the session id, so that a retry on any member returns the same session.
   const id = options.call?.id ?? crypto.randomUUID();
   const command = encodeSessionCommand({ type: "create", session: { id, ...terms } });
@@ -49,13 +48,13 @@ export async function createSession(
  * that of an ordinary creation, and names the session.
  */
 export async function createAndAcquire(
-  context: LockContext,
+  context: HttpContext,
   creation: SessionCreation,
   acquire: unknown,
 ): Promise<Response> {
   const { node, store, host } = context;
   const { request, options, terms } = creation;
-  const more = { FirstIndex: node.firstIndex ?? 1 };
+  const more = { FirstIndex: node.firstIndex };
   const { Session, Until, FirstIndex, Queue, Txn } = fieldsOf(acquire);
   const isValid =
     typeof Session === "string" &&
@@ -97,17 +96,16 @@ export async function createAndAcquire(
 
 /**
  * A restricted token could claim the id of another token's former session. A group's member has given the request its own call
- * id. A Durable Object does not report its level, and an old cluster has no call ids.
+ * id. A Durable Object does not report its level, and a cluster has no call ids until its leader has raised the level.
  */
-function mayNameSession({ node }: LockContext, { request, options }: SessionCreation): boolean {
-  const hasCalls = node.acceptsCalls === true && (node.level ?? 0) >= LEVEL_WITH_GROUPS;
+function mayNameSession({ node }: HttpContext, { request, options }: SessionCreation): boolean {
+  const hasCalls = (node.level ?? 0) >= LEVEL_WITH_GROUPS;
   return hasCalls && request.access.rights.hasAll && options.call === undefined;
 }
 
 /** Returns false if there are too many deleted keys under `prefix` to tell at once. */
 function isSurelyEmpty(store: StoreReader, prefix: string): boolean {
-  const list = store.openList?.(prefix);
-  if (list === undefined) return false;
+  const list = store.openList(prefix);
   try {
     let pages = 0;
     for (const name of list.names("", null)) if (name !== null || ++pages > MAX_PAGES) return false;

@@ -22,7 +22,7 @@ export function withTextErrors({ node, host }: RouteContext, route: RouteHandler
       return await route(request);
     } catch (error) {
       if (!(error instanceof RaftLiteError) || error.code === "internal") throw error;
-      node.countRefusal?.(error.code);
+      node.countRefusal(error.code);
       const { code, message, status, details } = withRetryStatus(request, error);
       const headers = {
         ...headersOf(error),

@@ -27,7 +27,7 @@ export async function catchUp(
 ): Promise<void> {
   const { node } = context;
   const waitMs = Math.min(MAX_CATCH_UP_MS, asked.blocking?.waitMs ?? 0, timeoutMs);
-  if (waitMs < 1 || node.leaderContactMs?.() === null) return;
+  if (waitMs < 1 || node.leaderContactMs() === null) return;
   const subscribe = (wake: () => void) => {
     let isWaiting = true;
     // A read that is already in progress may have an older index than the watcher's, so a second one may follow it.

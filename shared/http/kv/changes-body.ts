@@ -94,7 +94,7 @@ export class ChangesReader {
     const known = this.#found.get(key);
     if (known?.round === this.#round) return;
     const value = this.#changes.get(key);
-    const json = value === null ? jsonText(key) : rowText({ key, ...value }, this.#context.store.hasLocks);
+    const json = value === null ? jsonText(key) : rowText({ key, ...value });
     this.#length += json.length - (known?.json.length ?? 0);
     this.#found.set(key, {
       keyBytes: encoder.encode(key),

@@ -6,30 +6,25 @@ import { isList } from "./kv-parameters.ts";
 /** The indexes that replies carry as X-Consul-Index. */
 
 export interface IndexContext extends Pick<HttpContext, "store"> {
-  readonly node?: Pick<NodeApi, "firstIndex">;
-}
-
-/** Index of the last applied write, and at least `firstIndex`. */
-export function currentIndex({ store, node }: IndexContext): number {
-  return Math.max(firstIndex(node), store.lastChange);
+  readonly node: Pick<NodeApi, "firstIndex">;
 }
 
 /**
- * Returns the index of the entry that bootstrapped the cluster; no write has this index. Before the first write, reads
- * report it instead of 0, because a query with index 0 does not block and a Consul client would poll without a pause.
+ * Returns the index of the last applied write, and at least that of the entry that bootstrapped the cluster, which no write
+ * has. It is never 0, because a query with index 0 does not block and a Consul client would poll without a pause.
  *
  * After a restore from a backup it is above all indexes of the old cluster. Blocking queries with an old index then return
  * at once, as they must: their clients may have seen changes that the backup lacks.
  */
-export function firstIndex(node: IndexContext["node"]): number {
-  return node?.firstIndex ?? 1;
+export function currentIndex({ store, node }: IndexContext): number {
+  return Math.max(node.firstIndex, store.lastChange);
 }
 
 /** The store's indexes at the moment of a read. */
 export interface ReadMoment {
   readonly current: number;
-  /** The index of the last change to the key or prefix, or null if the response uses the store's index. */
-  readonly changed: number | null;
+  /** The index of the last change to the key or prefix. */
+  readonly changed: number;
   /** True if the read was for a single key and that key exists. */
   readonly isPresent: boolean;
 }
@@ -43,9 +38,7 @@ export function readMoment(
   const { store } = context;
   const current = currentIndex(context);
   const isPresent = modifyIndex !== undefined;
-  if (!store.hasLocks) return { current, changed: null, isPresent };
-  const changed =
-    modifyIndex ?? (isList(form) ? (store.lastChangeUnder?.(key) ?? current) : store.lastChangeOf(key));
+  const changed = modifyIndex ?? (isList(form) ? store.lastChangeUnder(key) : store.lastChangeOf(key));
   return { current, changed, isPresent };
 }
 
@@ -56,8 +49,8 @@ export function readMoment(
  */
 export function readIndex({ node }: IndexContext, asked: ReadRequest, moment: ReadMoment): number {
   const { current, changed, isPresent } = moment;
-  if (changed === null || asked.wantsStoreIndex) return current;
-  const earliest = Math.max(firstIndex(node), changed);
+  if (asked.wantsStoreIndex) return current;
+  const earliest = Math.max(node.firstIndex, changed);
   if (isPresent) return earliest;
   const known = asked.blocking?.index ?? 0;
   // If a blocking read ends without a change, return the index that the client sent. A newer index would look like a change.

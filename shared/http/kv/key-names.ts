@@ -37,13 +37,11 @@ function* namesUnder(
   separator: string,
   after: string | null,
 ): Generator<string | null, void> {
-  const list = typeof store.openList === "function" ? store.openList(prefix) : undefined;
+  const list = store.openList(prefix);
   try {
-    if (list !== undefined) return yield* list.names(separator, after);
-    for (const key of store.scanKeys(prefix))
-      yield after === null || compare(nameOf(key, prefix, separator), after) > 0 ? key : null;
+    yield* list.names(separator, after);
   } finally {
-    list?.close();
+    list.close();
   }
 }
 

@@ -4,7 +4,7 @@ import type { Access } from "../access/access.ts";
 import { checkedKey, unchecked } from "../access/checks.ts";
 import type { HttpContext, RouteHandler, StoreReader } from "../context.ts";
 import { idleSteps } from "../json-array.ts";
-import type { KeyPreview, KeySearchItem, ListEnd, SeenFolder } from "../observe/observe-reply.ts";
+import type { KeyPreview, ListEnd, SeenFolder } from "../observe/observe-reply.ts";
 import { listReply, PAGE_ITEMS } from "../observe/page-list.ts";
 import { flag, parameter } from "../parameters.ts";
 import { readableNames } from "./key-names.ts";
@@ -20,7 +20,6 @@ import { readMeter } from "./value-reads.ts";
  * directly in the sorted keys.
  */
 const MAX_SCANNED = 10_000;
-const MAX_SEARCH_VALUE_BYTES = 8192;
 const PREVIEW_BYTES = 1024;
 /** The work charged to the pacer for each value. A value may be a megabyte long, so the pacer must yield after a few values. */
 const STEPS_PER_VALUE = 32;
@@ -38,21 +37,6 @@ interface Scanned {
   readonly cursor: string;
 }
 
-/** GET /v1/observe/keys?search=TEXT: the first keys that match, with their values if those are short. */
-export function keySearchRoute(context: HttpContext): RouteHandler {
-  const { store } = context;
-  const textOf = (value: Uint8Array) => (value.length > MAX_SEARCH_VALUE_BYTES ? null : text(value));
-  return (request) => {
-    const search = parameter(request, "search") ?? "";
-    checkKey(search, true);
-    const scanned = matches(store, request.access, search, "");
-    return listReply(
-      context,
-      page(store, scanned, textOf, (): KeySearchItem => "more"),
-    );
-  };
-}
-
 /** GET /v1/observe/list: a page of the keys and folders in `?folder`, or of the keys that match `?search`. */
 export function keyListRoute(context: HttpContext): RouteHandler {
   const { store } = context;
@@ -64,10 +48,7 @@ export function keyListRoute(context: HttpContext): RouteHandler {
     const { access } = request;
     const scanned =
       search === "" ? inFolder(store, access, folder, after) : matches(store, access, search, after);
-    return listReply(
-      context,
-      page(store, scanned, beginning, (next): ListEnd => ({ next })),
-    );
+    return listReply(context, page(store, scanned));
   };
 }
 
@@ -83,20 +64,18 @@ export function oneKeyRoute(context: HttpContext): RouteHandler {
   };
 }
 
-function* page<End>(
+function* page(
   store: StoreReader,
   scanned: Iterable<Scanned | null>,
-  textOf: (value: Uint8Array) => string | null,
-  end: (cursor: string) => End,
-): Generator<KeyPreview | SeenFolder | End | null, void> {
+): Generator<KeyPreview | SeenFolder | ListEnd | null, void> {
   let [found, count, cursor] = [0, 0, ""];
   for (const step of scanned) {
     if (step !== null) {
       if (++count > MAX_SCANNED || (step.kind !== "no-match" && ++found > PAGE_ITEMS))
-        return yield end(cursor);
+        return yield { next: cursor };
       cursor = step.cursor;
     }
-    if (step?.kind === "key") yield* preview(store, step.name, textOf);
+    if (step?.kind === "key") yield* preview(store, step.name, beginning);
     else yield step?.kind === "folder" ? { folder: step.name } : null;
   }
 }
@@ -118,7 +97,7 @@ function* preview(
 }
 
 function lockOf(store: StoreReader, { session }: StoredValue): KeyPreview["lock"] {
-  return session === undefined ? undefined : { session, holder: store.sessions?.get(session)?.name ?? "" };
+  return session === undefined ? undefined : { session, holder: store.sessions.get(session)?.name ?? "" };
 }
 
 function* inFolder(

@@ -53,11 +53,11 @@ export class ListJson {
     this.length = end;
   }
 
-  /** Appends the bytes of `rowText(row, hasNull)`. */
-  row(row: StoredKey, hasNull: boolean): void {
+  /** Appends the bytes of `rowText(row)`. */
+  row(row: StoredKey): void {
     const { value, exactFlags, session, expiresAt } = row;
     if (value.length === 0 || (exactFlags ?? session ?? expiresAt) !== undefined) {
-      this.#text(rowText(row, hasNull));
+      this.#text(rowText(row));
       return;
     }
     this.ascii('{"Key":');

@@ -23,16 +23,14 @@ export interface Piece {
 /** Encodes a list as pieces of JSON, starting with the key or name that follows `after`. */
 export class PieceMaker {
   readonly #store: StoreReader;
-  readonly #hasLocks: boolean;
   readonly #items: Generator<StoredKey | string | null, void>;
   readonly #json = new ListJson();
   #last: string | null;
   /** The remaining work budget of the list's first chunk, in pacer steps. */
   #stepsLeft: number;
 
-  constructor(store: StoreReader, list: KeyList, form: ReadForm, hasLocks: boolean, after: string | null) {
+  constructor(store: StoreReader, list: KeyList, form: ReadForm, after: string | null) {
     this.#store = store;
-    this.#hasLocks = hasLocks;
     this.#items = form.type === "keys" ? list.names(form.separator, after) : list.rows(after, true);
     this.#last = after;
     if (after === null) this.#json.ascii("[");
@@ -76,7 +74,7 @@ export class PieceMaker {
     if (this.#last !== null) this.#json.ascii(",");
     const isName = typeof item === "string";
     if (isName) this.#json.name(item);
-    else this.#json.row(item, this.#hasLocks);
+    else this.#json.row(item);
     this.#last = isName ? item : item.key;
   }
 }

@@ -52,7 +52,7 @@ export async function pageReply(
     for (const row of rows) {
       yield* idleSteps(stepsRead());
       if (typeof row === "boolean") around.behind = `,"More":${row}}`;
-      else yield row && rowText(row, store.hasLocks);
+      else yield row && rowText(row);
       stepsRead = readMeter(store);
     }
   }

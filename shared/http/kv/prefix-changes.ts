@@ -1,4 +1,3 @@
-import type { NodeApi } from "../../node/api.ts";
 import type { StoreChanges } from "../../store/key-space/store-changes.ts";
 import { changesOf } from "../../store/key-space/store-changes.ts";
 import { getOrAdd } from "../../util/get-or-add.ts";
@@ -7,7 +6,7 @@ import { withHeaders } from "../host.ts";
 import { parameter } from "../parameters.ts";
 import type { ChangesBody } from "./changes-body.ts";
 import { ChangesReader } from "./changes-body.ts";
-import { currentIndex, firstIndex } from "./consul-index.ts";
+import { currentIndex } from "./consul-index.ts";
 import type { Blocking, ReadRequest } from "./kv-parameters.ts";
 import { kvReply, readHeaders } from "./kv-reply.ts";
 import type { SharedAnswers } from "./shared-answers.ts";
@@ -35,7 +34,7 @@ export class ChangesReplies {
     const context = this.#context;
     const { key: prefix, blocking } = asked;
     const named = parameter(request, "changes");
-    const cluster = clusterOf(context.node);
+    const cluster = context.node.clusterId;
     const changes = named === cluster && !asked.isStale ? changesOf(context.store) : undefined;
     // An index of another cluster says nothing about this store, so there is nothing to wait for.
     const isForeign = cluster !== null && named !== "" && named !== cluster;
@@ -67,7 +66,7 @@ export class ChangesReplies {
   ): ChangesBody | Promise<ChangesBody | null> | null {
     const context = this.#context;
     const index = currentIndex(context);
-    if (revision < firstIndex(context.node) || revision > index) return null;
+    if (revision < context.node.firstIndex || revision > index) return null;
     if (revision === index) return { bytes: NO_CHANGES, index };
     // A read in progress ends with the state of a later moment than this one, so it is fresh enough to join.
     const name = `${revision} ${prefix}`;
@@ -82,9 +81,4 @@ export class ChangesReplies {
     context.pacer.done(stepsToSend(bytes));
     return kvReply(context, bytes, readHeaders(context, index));
   }
-}
-
-/** Returns the cluster's id, or null if it is unknown. A blank group has a stand-in for its node, without a status. */
-function clusterOf(node: Partial<NodeApi>): string | null {
-  return node.clusterId ?? node.status?.(0).raft.clusterId ?? null;
 }

@@ -1,6 +1,6 @@
 import { getOrAdd } from "../../util/get-or-add.ts";
 import type { HttpContext } from "../context.ts";
-import { answerUnshared, findOne, readReply } from "./answers.ts";
+import { findOne, readReply } from "./answers.ts";
 import type { ReadMoment } from "./consul-index.ts";
 import { readMoment } from "./consul-index.ts";
 import type { Evictable } from "./kept-bodies.ts";
@@ -20,7 +20,6 @@ interface Answer {
   body: SharedList | Uint8Array | null;
   /** Set if one key was read and found. */
   readonly modifyIndex: number | undefined;
-  readonly hasLocks: boolean;
   /** The store's `lastChange` when this answer was last known to be current. `moment` has the indexes of that time. */
   lastChange: number;
   moment: ReadMoment;
@@ -77,8 +76,6 @@ export class SharedAnswers {
   async reply(asked: ReadRequest, hasWaited: boolean): Promise<Response> {
     const context = this.#context;
     const { store, pacer } = context;
-    if (isList(asked.form) && typeof store.openList !== "function")
-      return await answerUnshared(context, asked);
     const needed = store.lastChange;
     const text = JSON.stringify([asked.key, asked.form]);
     const question = getOrAdd(this.#questions, text, () => new Question(text));
@@ -132,8 +129,7 @@ export class SharedAnswers {
   #serves(answer: Answer, asked: ReadRequest, needed: number): boolean {
     const { store } = this.#context;
     const { body, lastChange } = answer;
-    if (answer.hasLocks !== (store.hasLocks ?? false) || (body instanceof SharedList && !body.isJoinable))
-      return false;
+    if (body instanceof SharedList && !body.isJoinable) return false;
     const hasChanged =
       lastChange !== store.lastChange &&
       (isList(asked.form)
@@ -149,23 +145,19 @@ export class SharedAnswers {
   #find(question: Question, asked: ReadRequest): Answer {
     const context = this.#context;
     const { store } = context;
-    const { hasLocks = false, lastChange } = store;
+    const { lastChange } = store;
     if (!isList(asked.form)) {
       const { body, modifyIndex } = findOne(context, asked);
       const moment = readMoment(context, asked, modifyIndex);
       const bytes = typeof body === "string" ? encoder.encode(body) : body;
-      return this.#keep(question, { body: bytes, modifyIndex, hasLocks, lastChange, moment });
+      return this.#keep(question, { body: bytes, modifyIndex, lastChange, moment });
     }
     const moment = readMoment(context, asked);
-    const list = store.openList!(asked.key);
+    const list = store.openList(asked.key);
     const { form } = asked;
-    const body = new SharedList(
-      list,
-      this.#kept,
-      (after) => new PieceMaker(store, list, form, hasLocks, after),
-    );
+    const body = new SharedList(list, this.#kept, (after) => new PieceMaker(store, list, form, after));
     this.#kept.evict(question);
-    question.answer = { body, modifyIndex: undefined, hasLocks, lastChange, moment };
+    question.answer = { body, modifyIndex: undefined, lastChange, moment };
     return question.answer;
   }
 

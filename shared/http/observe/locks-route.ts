@@ -28,7 +28,7 @@ export interface LocksReply {
   /** The leader's URL, if that is another node. */
   readonly leaderAddress: string | null;
   readonly locks: readonly ListedLock[];
-  /** The sessions that wait for locks. Absent in responses of release 0.4. */
+  /** The sessions that wait for locks. */
   readonly waiters?: readonly SeenWaiter[];
 }
 
@@ -54,14 +54,14 @@ export function locksRoute(context: HttpContext): RouteHandler {
  */
 function* lockTexts({ node, store }: HttpContext, access: Access): Generator<string | null, void> {
   const listed = new Set<string>();
-  for (const taken of store.takenKeys?.() ?? []) {
+  for (const taken of store.takenKeys()) {
     if (taken === null || !isLock(taken.key) || !access.may("read", taken.key)) {
       yield null;
       continue;
     }
     const { key, session, isDelayed, timer } = taken;
     const lock = key.startsWith(LOCK_KEYS) ? key.slice(LOCK_KEYS.length) : key;
-    const leftMs = isDelayed || session.ttlMs > 0 ? (node.timeLeftMs?.(timer) ?? null) : null;
+    const leftMs = isDelayed || session.ttlMs > 0 ? node.timeLeftMs(timer) : null;
     const row: ListedLock = {
       lock,
       holder: session.name,

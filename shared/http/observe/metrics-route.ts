@@ -17,7 +17,7 @@ export function metricsRoute(
   // such passes at once.
   let counting: Promise<Metric[]> | null = null;
   return async () => {
-    const metrics = [...node.metrics(), ...(node.metricFamilies?.() ?? [])];
+    const metrics = [...node.metrics(), ...node.metricFamilies()];
     if (certificateEndsAt !== undefined) {
       const help = "When this node's certificate expires.";
       metrics.push(gauge("certificate_expiry_timestamp_seconds", help, certificateEndsAt() / 1000));
@@ -32,10 +32,10 @@ export function metricsRoute(
 
 async function lockMetrics(store: StoreReader | null, pacer: Pacer): Promise<Metric[]> {
   try {
-    if (store?.sessions === undefined) return [];
+    if (store === null) return [];
     let locks = 0;
     let scanned = 0;
-    for (const taken of store.takenKeys?.() ?? []) {
+    for (const taken of store.takenKeys()) {
       if (taken?.isDelayed === false) locks++;
       if (++scanned % LOCKS_PER_TURN !== 0) continue;
       await pacer.turn();

@@ -10,18 +10,16 @@ export interface HostFacts {
   readonly chaos?: readonly ChaosAction[];
   /** The path under which the routing Cloudflare Worker serves all nodes, each under its id. */
   readonly workerPath?: string;
-  /** The release, for versions of the web UI older than 0.4. Newer versions read `raft.version`. */
-  readonly release?: string;
 }
 
-/** The response to GET /v1/observe. A node of release 0.1 returns only its status. */
+/** The response to GET /v1/observe. */
 export interface ObserveReply extends NodeStatus, HostFacts {
   readonly observed?: Observation;
   /** Works like an ETag for `log`. A caller that sends the mark back gets an empty `log` while the log is unchanged. */
   readonly logMark?: string;
   /** Index of the last change of a key. Absent where the state machine is not the key-value store. */
   readonly keysIndex?: number;
-  /** Index of the last entry that created or ended a session. Absent before release 0.4, as are the paginated routes. */
+  /** Index of the last entry that created or ended a session. Absent like `keysIndex`. */
   readonly sessionsIndex?: number;
   /** The current locks. Present only on the leader, and only if there are any. */
   readonly locks?: SeenLocks;
@@ -62,8 +60,8 @@ export interface SeenSession {
   readonly name: string;
   /** The TTL as the client wrote it; empty if there is none. */
   readonly ttl: string;
-  /** 0 if there is no TTL. Absent before release 0.7. */
-  readonly ttlMs?: number;
+  /** 0 if there is no TTL. */
+  readonly ttlMs: number;
   readonly lockDelayMs: number;
   readonly behavior: "release" | "delete";
   readonly leftMs: SeenLock["leftMs"];
@@ -82,15 +80,9 @@ export interface SeenFolder {
   readonly folder: string;
 }
 
-/** An item of GET /v1/observe/keys. The list ends with `"more"` if not all keys were scanned. */
-export type KeySearchItem = KeyPreview | "more";
-
 export interface KeyPreview {
   readonly key: string;
-  /**
-   * The value as text; null if it is not UTF-8, or is too long for /v1/observe/keys. The other routes return only the start
-   * of a long value, unless `?whole` is set.
-   */
+  /** The value as text; null if it is not UTF-8. Only the start of a long value, unless `?whole` is set. */
   readonly value: string | null;
   readonly bytes: number;
   readonly flags: number;

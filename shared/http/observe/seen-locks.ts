@@ -21,7 +21,7 @@ export function seenLocks(node: NodeApi, store: StoreReader, access: Access): Se
   const waiters = lockWaiters(store, access, MAX_LOCKS_OBSERVED);
   const seen = { shown, ...(waiters.length > 0 && { waiters }) };
   let scanned = 0;
-  for (const taken of store.takenKeys?.((key) => !isQueueKey(key) && access.may("read", key)) ?? []) {
+  for (const taken of store.takenKeys((key) => !isQueueKey(key) && access.may("read", key))) {
     if (++scanned > MAX_LOCKS_SCANNED || shown.length === MAX_LOCKS_OBSERVED)
       return { ...seen, hasMore: true };
     if (taken !== null) shown.push(seenLock(node, taken));
@@ -36,7 +36,7 @@ export function lockListRoute(context: HttpContext): RouteHandler {
     let [position, found] = [0, 0];
     const isWanted = (key: string) =>
       !isQueueKey(key) && !key.startsWith(RECEIPT_KEYS) && access.may("read", key) && ++position > after;
-    for (const taken of store.takenKeys?.(isWanted) ?? []) {
+    for (const taken of store.takenKeys(isWanted)) {
       if (taken !== null && ++found > PAGE_ITEMS) return yield { next: String(position - 1) };
       yield taken && seenLock(node, taken);
     }
@@ -48,7 +48,7 @@ export function lockListRoute(context: HttpContext): RouteHandler {
 export function sessionListRoute(context: HttpContext): RouteHandler {
   const { node, store } = context;
   function* sessions(access: Access, after: number): Generator<SeenSession | ListEnd, void> {
-    const all = [...(store.sessions?.values() ?? [])].filter(
+    const all = [...store.sessions.values()].filter(
       (session) => access.owns(session) || access.may("read", ""),
     );
     const end = after + PAGE_ITEMS;
@@ -72,7 +72,7 @@ function seenLock(node: NodeApi, { key, session, isDelayed, timer }: TakenKey): 
 }
 
 function timeLeftMs(node: NodeApi, timer: string): number | null {
-  const leftMs = node.timeLeftMs?.(timer) ?? null;
+  const leftMs = node.timeLeftMs(timer);
   return leftMs && Math.round(leftMs);
 }
 

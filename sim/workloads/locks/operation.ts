@@ -69,10 +69,7 @@ function bare(request: LockRequest): Operation<KeyValueStore> {
         type: "read",
         name: `RENEW ${request.id}`,
         read: (store) => store.sessions.has(request.id),
-        async settle(node, store, options) {
-          if (!store.hasLocks) await node.read(options);
-          if (store.hasLocks) await node.renew?.(request.id, options);
-        },
+        settle: (node, _store, options) => node.renew(request.id, options),
       };
     case "set": {
       const name = `SET ${request.key}=${request.value}`;

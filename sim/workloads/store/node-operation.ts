@@ -38,6 +38,8 @@ export interface ShownItem {
 }
 
 const encoder = new TextEncoder();
+/** No simulated cluster is restored from a backup, and no simulated blocking read is stale. */
+const NODE_FACTS = { firstIndex: 1, leaderContactMs: () => null };
 const decoder = new TextDecoder();
 
 /** Turns a store operation into the operation that a node executes, as the HTTP routes do. */
@@ -68,7 +70,8 @@ function bare(operation: StoreOperation, name: string): Operation<KeyValueStore>
     type: "read",
     name,
     read,
-    settle: (node, store, options) => untilReadable({ node, store }, asked, options),
+    settle: (node, store, options) =>
+      untilReadable({ node: { ...node, ...NODE_FACTS }, store }, asked, options),
     waitMs: asked.blocking?.waitMs ?? 0,
   };
 }
@@ -81,7 +84,7 @@ function toStoreStep(step: WriteStep): StoreStep {
 }
 
 function show(store: KeyValueStore, target: KeyTarget): Shown {
-  const index = currentIndex({ store });
+  const index = currentIndex({ node: NODE_FACTS, store });
   if ("prefix" in target) return { index, items: store.list(target.prefix).map(showItem) };
   const found = store.get(target.key);
   return { index, items: found === null ? [] : [showItem({ key: target.key, ...found })] };

@@ -231,7 +231,7 @@ test("repeated blocking reads keep a connection in the fast path and leak no lis
   for (let index = 2; index < 20; index++) {
     client.send(get(`x?index=${index}`));
     await waiting(1);
-    solo.bench.command("SET x=2");
+    solo.bench.command(`SET x=${index}`);
     await client.receive(new RegExp(`"ModifyIndex":${index + 1}`));
     const socket = admit.mock.lastCall![1]!;
     counts.add(socket.eventNames().flatMap((name) => socket.listeners(name)).length);

@@ -269,7 +269,7 @@ test("forwarded and relayed requests have only the caller's permissions", async 
     await until("a write", async () => (await send("PUT", `${url}/v1/kv/private`, ADMIN)).status === 200);
     expect((await send("PUT", `${url}/v1/kv/private`, APP)).status).toBe(403);
   }
-  const keys = (token: string) => send("GET", `${a.url}/v1/observe/keys?node=B`, token);
+  const keys = (token: string) => send("GET", `${a.url}/v1/observe/list?node=B`, token);
   await until("B has the key", async () => (await keys(ADMIN)).body.includes("private"));
   expect(await keys(APP)).toMatchObject({ status: 200, body: expect.not.stringContaining("private") });
 });

@@ -7,7 +7,7 @@ import { serve } from "./support.ts";
 /** A line of a little over 100 kB. */
 function lineAt(index: number, bytes = 75_000): StateLine {
   const row = { key: "x", value: new Uint8Array(bytes), flags: 0, createRevision: 1, modifyRevision: index };
-  return new StateLine({ ...row, version: index }, index, true);
+  return new StateLine({ ...row, version: index }, index);
 }
 
 /** A stream whose reader takes bytes only at `read`. */

@@ -64,7 +64,6 @@ const OPEN: Partial<Record<Right, readonly string[]>> = {
     "/v1/members",
     "/v1/locks",
     "/v1/observe",
-    "/v1/observe/keys",
     "/v1/observe/list",
     "/v1/observe/locks",
     "/v1/observe/sessions",

@@ -112,10 +112,7 @@ test("a token for app/ cannot read or write other keys through any route", { tag
 test("/status, the web page and the session list hide keys and sessions that a restricted token may not access", async () => {
   const { world, admin, app, foreign } = await open();
   for (const caller of [admin, app]) Object.assign(caller, { machine: world.leader });
-  const keys = ["", "pri", "IVA"].flatMap((search) => [
-    `observe/keys?search=${search}`,
-    `observe/list?search=${search}`,
-  ]);
+  const keys = ["", "pri", "IVA"].map((search) => `observe/list?search=${search}`);
   keys.push("observe/locks", "observe/sessions", "locks");
   for (const path of ["../status?log=all", "observe", ...keys, "session/list", `session/info/${foreign}`]) {
     expect((await admin.get(path)).text, path).toMatch(PRIVATE);
@@ -124,8 +121,9 @@ test("/status, the web page and the session list hide keys and sessions that a r
       text: expect.not.stringMatching(PRIVATE),
     });
   }
-  for (const search of ["", "con", "config/a", "FIG"])
-    expect((await app.get(`observe/keys?search=${search}`)).body).toMatchObject([{ key: "config/a" }]);
+  for (const search of ["con", "config/a", "FIG"])
+    expect((await app.get(`observe/list?search=${search}`)).body).toMatchObject([{ key: "config/a" }]);
+  expect((await app.get("observe/list")).body).toEqual([{ folder: "config/" }]);
 });
 
 test("a restricted token has full access to its own keys", async () => {

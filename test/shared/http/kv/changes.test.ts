@@ -1,5 +1,4 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import type { StoreReader } from "../../../../shared/http/context.ts";
 import { createHandler } from "../../../../shared/http/handler.ts";
 import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
 import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
@@ -295,7 +294,7 @@ describe("a prefix's changes", () => {
     expect(await changesAfter(start)).toMatchObject({ body: expected, index: bench.last });
   });
 
-  test("come as a list from a custom store, and from a subclass with lists of its own", async () => {
+  test("come as a list from a subclass with lists of its own", async () => {
     class Hiding extends KeyValueStore {
       override openList(): ReturnType<KeyValueStore["openList"]> {
         return super.openList("p/b");
@@ -305,18 +304,8 @@ describe("a prefix's changes", () => {
     bench.flush();
     const subclass = new Hiding();
     subclass.open(bench.storage, bench.last);
-    const { store } = bench;
-    const custom = {
-      lastChange: store.lastChange,
-      hasChangedUnder: () => true,
-      scan: () => store.scan("p/b"),
-    };
-    for (const other of [subclass, custom as unknown as StoreReader]) {
-      const reply = await createHandler(
-        solo.api,
-        other,
-      )(new Request("http://n/v1/kv/p/?recurse&changes=c&index=1"));
-      expect(await reply.json()).toMatchObject([{ Key: "p/b" }]);
-    }
+    const handler = createHandler(solo.api, subclass);
+    const reply = await handler(new Request("http://n/v1/kv/p/?recurse&changes=c&index=1"));
+    expect(await reply.json()).toMatchObject([{ Key: "p/b" }]);
   });
 });

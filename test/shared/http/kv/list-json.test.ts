@@ -35,18 +35,15 @@ const ROWS: StoredKey[] = [
   { ...PLAIN, expiresAt: 0 },
 ];
 
-test.each([true, false])(
-  "a row in a list has the same bytes as a row that is read alone (empty values are null: %s)",
-  (hasNull) => {
-    const json = new ListJson();
-    for (const row of ROWS) {
-      json.row(row, hasNull);
-      expect(text(json.finish())).toBe(rowText(row, hasNull));
-    }
-    for (const row of ROWS) json.row(row, hasNull);
-    expect(text(json.finish())).toBe(ROWS.map((row) => rowText(row, hasNull)).join(""));
-  },
-);
+test("a row in a list has the same bytes as a row that is read alone", () => {
+  const json = new ListJson();
+  for (const row of ROWS) {
+    json.row(row);
+    expect(text(json.finish())).toBe(rowText(row));
+  }
+  for (const row of ROWS) json.row(row);
+  expect(text(json.finish())).toBe(ROWS.map((row) => rowText(row)).join(""));
+});
 
 test("names are escaped like all other JSON", () => {
   const json = new ListJson();

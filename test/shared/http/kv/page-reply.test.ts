@@ -100,15 +100,6 @@ describe.each(FACES)("pages over %s", (_name, open) => {
     await vi.waitFor(() => expect(close).toHaveBeenCalledTimes(2));
   });
 
-  test.each(["readListPage", "openList"])(
-    "a store without the built-in %s answers with the whole list or 404",
-    async (name) => {
-      Object.assign(kv.solo.bench.store, { [name]: undefined });
-      expect((await kv.get("/p/?recurse&page-size=1")).body).toHaveLength(3);
-      expect((await kv.get("/none/?recurse&page-size=1")).status).toBe(404);
-    },
-  );
-
   test("a page shows no key that a wrapper hides from its lists", async () => {
     const { api, bench } = kv.solo;
     const wrapper = new Proxy(bench.store, {

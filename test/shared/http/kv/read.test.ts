@@ -19,7 +19,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
 
   describe("one key", () => {
     test("GET returns a key in Consul's format, with the fields in the documented order", async () => {
-      await kv.put("/x?flags=42", "hello");
+      await kv.put("/x?flags=42", "first");
       await kv.put("/y", "other");
       await kv.put("/x?flags=42", "hello");
       const reply = await kv.get("/x");
@@ -31,9 +31,9 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect(reply.index).toBe(4);
     });
 
-    test("GET returns an empty value as an empty base64 string", async () => {
+    test("GET returns an empty value as null, like Consul", async () => {
       await kv.put("/x", "");
-      expect((await kv.get("/x")).body[0]?.Value).toBe("");
+      expect((await kv.get("/x")).body[0]?.Value).toBeNull();
     });
 
     test("GET returns a key that a text command wrote", async () => {
@@ -192,7 +192,9 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       ["/a/?keys&recurse", ["a/b", "a/c/1", "a/c/2", "a/d/"]],
     ])("GET %s lists the expected key names", async (path, expected) => {
       const reply = await kv.call<string[]>("GET", path);
-      expect(reply).toMatchObject({ status: 200, index: 8 });
+      const written = ["a", "a/b", "a/c/1", "a/c/2", "a/d/", "b/x", "z"];
+      const last = written.findLastIndex((key) => key.startsWith(path.split("?")[0]!.slice(1)));
+      expect(reply).toMatchObject({ status: 200, index: 2 + last });
       expect(reply.body).toEqual(expected);
     });
 
