@@ -30,7 +30,8 @@ export class Cluster<Node extends TestNode = ProcessNode> {
         .sort()
         .join();
     await until(`the voters ${names(nodes)}`, async () => {
-      const { status, text } = await call(`${nodes.at(-1)!.url}/v1/members`);
+      const { url, headers } = nodes.at(-1)!;
+      const { status, text } = await call(`${url}/v1/members`, { headers });
       const members = status === 200 ? (JSON.parse(text) as MemberStatus[]) : [];
       if (names(members.filter(({ role }) => role === "voter")) !== names(nodes)) throw new Error(text);
       return true;

@@ -28,6 +28,8 @@ export interface Status {
 export abstract class TestNode {
   readonly id: string;
   readonly url: string;
+  /** Sent with each request of this class, of `Cluster` and of `Writers`. */
+  token: string | undefined;
 
   constructor(id: string, url: string) {
     this.id = id;
@@ -37,6 +39,10 @@ export abstract class TestNode {
   /** The node's URL without the scheme, as /v1/status/leader shows it. */
   get address(): string {
     return this.url.slice("http://".length);
+  }
+
+  get headers(): Record<string, string> {
+    return this.token === undefined ? {} : { authorization: `Bearer ${this.token}` };
   }
 
   abstract get running(): boolean;
@@ -55,12 +61,12 @@ export abstract class TestNode {
   }
 
   async status(query = ""): Promise<Status> {
-    const { text } = await call(`${this.url}/status${query}`, { timeoutMs: 5_000 });
+    const { text } = await call(`${this.url}/status${query}`, { timeoutMs: 5_000, headers: this.headers });
     return JSON.parse(text) as Status;
   }
 
   command(cmd: string, options: CallOptions = {}): Promise<Reply> {
-    return post(`${this.url}/command`, { cmd }, options);
+    return post(`${this.url}/command`, { cmd }, { headers: this.headers, ...options });
   }
 
   /** A linearizable read. */

@@ -18,7 +18,7 @@ export async function expectSound(
   await writers.stop();
   await writers.expectNothingLost();
   const lists = await Promise.all(
-    cluster.nodes.map(async ({ url }) => (await call(`${url}/v1/kv/?recurse`)).text),
+    cluster.nodes.map(async ({ url, headers }) => (await call(`${url}/v1/kv/?recurse`, { headers })).text),
   );
   expect(JSON.parse(lists[0]!).length).toBeGreaterThanOrEqual(writers.acknowledged.length);
   expect(new Set(lists).size, "different lists of all keys").toBe(1);
