@@ -13,6 +13,7 @@ import { isLegacyScratch, isReserved } from "../../shared/storage/table-names.ts
 import { tableNames } from "../../shared/storage/table-schema.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { KEYS } from "../../shared/store/snapshot/state-copies.ts";
+import { warn } from "../../shared/text/warn.ts";
 import type { OutputPipe } from "./pipes.ts";
 import { programState, programTables } from "./program-state.ts";
 import type { BackupSummary, BackupWriteOptions } from "./write-backup.ts";
@@ -82,7 +83,9 @@ function noNodeError(directory: string): RaftLiteError {
 
 function openStorage(directory: string): NodeStorage {
   try {
-    return openNodeStorage(directory);
+    return openNodeStorage(directory, {
+      onLostWrites: (loss) => warn(`${directory} has lost synced writes (${loss}), so the backup lacks them`),
+    });
   } catch (error) {
     if (!hasCode(error, "directory-in-use")) throw error;
     const { holder } = error.details;

@@ -15,6 +15,7 @@ export function diskSpace(storage: NodeStorage, quota: number | null): DiskSpace
     // them.
     free: Math.max(0, available + fileSize - used),
     allocated: Math.max(fileSize, used),
+    isDeleted: storage.isDeleted,
   };
 }
 

@@ -33,6 +33,12 @@ export interface PeerContact {
   readonly changed?: Pick<PeerContact, "text" | "from"> | undefined;
 }
 
+/**
+ * The problem of a node whose open files were deleted. It is not stored: if the database outlives the process, as when only
+ * the write-ahead log was deleted, it is checked at the next start.
+ */
+export const DELETED_DATA = "or database was deleted or replaced while it was running";
+
 /** All records share one small row, to minimise the writes of a Durable Object that wakes only briefly. */
 const TABLE = `CREATE TABLE IF NOT EXISTS raft_peers (
   id INTEGER PRIMARY KEY CHECK (id = 1), records TEXT NOT NULL, checksum INTEGER NOT NULL)`;
@@ -91,7 +97,7 @@ export class PeerRecords {
   save(): void {
     const records = JSON.stringify({
       stores: [...this.stores.values()],
-      problem: this.problem,
+      problem: this.problem === DELETED_DATA ? null : this.problem,
       ...(this.out.size > 0 && { out: [...this.out] }),
       ...(this.contacts.size > 0 && { contacts: [...this.contacts] }),
       ...(this.isRemoved && { isRemoved: true as const }),

@@ -112,7 +112,11 @@ describe.skipIf(!hasWine)("on Windows", () => {
     expect(await stopped.succeeds()).not.toMatch(/unexpectedly/);
     // Check for a clean shutdown: a killed node would have left its write-ahead log and raft.pid behind.
     for (const id of "ABC")
-      expect(readdirSync(join(sandbox.directory, "my state/é", id)).sort()).toEqual(["raft.sqlite", "trace"]);
+      expect(readdirSync(join(sandbox.directory, "my state/é", id)).sort()).toEqual([
+        "raft.sqlite",
+        "raft.sqlite-synced",
+        "trace",
+      ]);
     await wine.raftLite(sandbox, "verify", "my state\\é").succeeds();
 
     await wine.typed(sandbox, await stopped.prints(/^Reset: .* then run (.*)$/m)).succeeds();

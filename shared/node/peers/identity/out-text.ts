@@ -1,5 +1,6 @@
 import { DIFFERS, isDivergence } from "../../../protocol/released-texts.ts";
 import type { LogIndex, NodeId } from "../../../raft/types.ts";
+import { DELETED_DATA } from "../../../storage/peer-records.ts";
 
 /** Messages about a quarantined member. Its problem is stored as text that continues the phrase "its data directory". */
 
@@ -12,11 +13,17 @@ export function divergenceProblem(leader: NodeId, index: LogIndex): string {
 }
 
 export function outText(id: NodeId, problem: string, isInGroup: boolean): string {
-  const differs = isDivergence(problem);
   if (isInGroup) {
-    const backup = differs ? `. To save its data, take a stale backup of member ${id}` : "";
+    const backup = isDivergence(problem) ? `. To save its data, take a stale backup of member ${id}` : "";
     return `member ${id} is excluded: its storage ${problem}${backup}. ${GROUP_ADVICE}`;
   }
-  const first = differs ? "Take a stale backup of it, then" : "Put back its most recent data directory, or";
-  return `node ${id} is excluded: its data directory ${problem}. ${first} replace it: an empty directory, --join and --replace ${id}`;
+  return `node ${id} is excluded: its data directory ${problem}. ${firstStep(problem)} replace it: an empty directory, --join and --replace ${id}`;
+}
+
+function firstStep(problem: string): string {
+  if (problem === DELETED_DATA)
+    return "Take a backup of it before a restart, which loses its data: GET /v1/backup?stale. Restore that backup if no majority is left, or else";
+  return isDivergence(problem)
+    ? "Take a stale backup of it, then"
+    : "Put back its most recent data directory, or";
 }
