@@ -4,7 +4,7 @@ import { isUsageError, usageError } from "../../../shared/config/usage-error.ts"
 import { RELEASE } from "../../../shared/release.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { isSupervised } from "../process/supervision.ts";
-import { printError } from "../terminal/output.ts";
+import { print, printError } from "../terminal/output.ts";
 import { commandLine } from "../terminal/shell-text.ts";
 import { withFlagAdvice } from "./error-advice.ts";
 import { examplesOf } from "./examples.ts";
@@ -97,12 +97,15 @@ function checkFlags({ command, operands, flags }: TypedLine): void {
     throw usageError(
       `nothing was done because ${help.name} could be a flag or an argument; ${HYPHEN_ADVICE}`,
     );
-  // `lock NAME PROGRAM --timeout 5s` would run the program without a flag that may be its own.
+  // In `lock NAME PROGRAM --ttl 5s`, the flag goes to `lock`. Scripts rely on that, but it may be meant for the program.
   const late = command.name() === "lock" ? flags.find(({ after }) => after > 1) : undefined;
   if (late !== undefined && command.options.some(({ long }) => long === late.name))
-    throw usageError(
-      `nothing was run because ${late.name} could be a flag of lock or of your program; ` +
-        "put the flags of lock first, then --, then the program with its flags",
+    print(
+      [
+        `raft-lite: ${late.name} is treated as a flag of the lock command; ` +
+          "to pass it to your program, put -- before the program",
+      ],
+      process.stderr,
     );
 }
 

@@ -246,12 +246,11 @@ test("the aliases set, ls, rm and del work, and a Unicode dash in a key or value
   ).toHaveLength(3);
 });
 
-test("`raft-lite lock` runs nothing if one of its own flags is placed after the command that it should run", async () => {
+test("`raft-lite lock` warns if one of its own flags is placed after the command that it should run", async () => {
   const ran = await runRaftLite(sandbox, address, ["lock", "late", "echo", "--try"]);
   expect(ran).toMatchObject({
-    code: 2,
-    stdout: "",
-    stderr: expect.stringContaining("--try could be a flag of lock or of your program"),
+    code: 0,
+    stderr: expect.stringContaining("--try is treated as a flag of the lock command"),
   });
 });
 
