@@ -5,6 +5,7 @@ import { DEFAULT_CLUSTER_NAME, readClusterName } from "../ec2/plan/names.ts";
 import type { RequestedCluster } from "../ec2/preflight/wanted.ts";
 import { onStopSignals } from "../support/process/stop-signals.ts";
 import {
+  readBackupAccount,
   readBackupTo,
   readDataGb,
   readInstanceProfile,
@@ -58,11 +59,17 @@ export function ec2Command(run: typeof runUntilStopped = runUntilStopped): Comma
       "use an existing instance profile, for accounts that cannot create roles (default: create one)",
       readInstanceProfile,
     )
-    .option("--auth", "require a token from clients; only for a new cluster")
+    .option("--auth", "require a token from clients (the default for a new cluster)")
+    .option("--no-auth", "serve all clients that reach the port, without a token; only for a new cluster")
     .option(
       "--backup-to <url>",
       "back up now and every hour to s3://BUCKET/PREFIX, or stop with none",
       readBackupTo,
+    )
+    .option(
+      "--backup-account <id>",
+      "AWS account that owns the backup bucket (default: the cluster's account)",
+      readBackupAccount,
     )
     .option(
       "--restore <file>",

@@ -62,6 +62,12 @@ export function readBackupTo(text: string): string {
   return `s3://${bucket}${prefix}`;
 }
 
+/** Validates `--backup-account`. AWS's console shows an account ID with hyphens, so they are accepted. */
+export function readBackupAccount(text: string): string {
+  if (/^\d{4}(-?\d{4}){2}$/.test(text)) return text.replaceAll("-", "");
+  throw usageError(`--backup-account: "${text}" is not an AWS account ID, which has 12 digits`);
+}
+
 export function readDataGb(text: string): number {
   return wholeNumber("--data-gb", text, 1, MAX_VOLUME_GB);
 }

@@ -5,6 +5,7 @@ import type { Account } from "../aws/account.ts";
 import { findInstances, readInstance } from "../aws/discover.ts";
 import { awsCode } from "../aws/explain.ts";
 import { poll } from "../aws/pace.ts";
+import { ownerToCheck } from "../plan/backup-target.ts";
 import type { ClusterRecord, FoundInstance, FoundInterface } from "../plan/model.ts";
 import type { NodeName } from "../plan/names.ts";
 import { BACKUP_KEY_PREFIX, BUNDLE_TAG, backupFolder, GENERATION_TAG, REPLACED_TAG } from "../plan/names.ts";
@@ -114,6 +115,7 @@ async function launchInput(
     certificateParameter: record.hasTls ? account.names.certificate : undefined,
     tokensParameter: record.hasTokens ? account.names.tokens : undefined,
     backupFolder: backupFolder(account.cluster, record),
+    backupOwner: ownerToCheck(record),
     restoreFrom: restore && `s3://${account.names.bucket}/${BACKUP_KEY_PREFIX}${restore.sha256}`,
   });
   return {

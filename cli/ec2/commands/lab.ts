@@ -55,7 +55,7 @@ export async function lab(options: Ec2LabOptions, tools: Tools): Promise<number>
 async function confirmAndRun(context: DeployContext, options: Ec2LabOptions): Promise<LabResult | null> {
   const cluster = await context.existing();
   const instances = await requireFitness(context, cluster);
-  const pairs = await harmlessPairs(instances[0]!.url, LAB_PAIRS);
+  const pairs = await harmlessPairs(instances[0]!.url, LAB_PAIRS, context.token);
   if (context.tools.stop.aborted) throw interrupted();
   context.say(`The lab writes the keys ${pairs.map(({ key }) => key).join(", ")}, and leaves them there.`);
   context.say("It crashes two nodes with kill -9, one at a time: the leader, and then a follower.");
@@ -71,12 +71,6 @@ async function confirmAndRun(context: DeployContext, options: Ec2LabOptions): Pr
 async function requireFitness(context: DeployContext, cluster: DeployedCluster): Promise<LabInstance[]> {
   const { nodes, isPrivate } = cluster.record;
   const line = (words: string): string => `\`${context.commandLine(words)}\``;
-  if (cluster.record.hasTokens) {
-    throw new RaftLiteError(
-      "unfit-for-lab",
-      "the lab needs a cluster without tokens, but this one was created with --auth: create one with another --name",
-    );
-  }
   if (nodes.length !== 3 || isPrivate) {
     const has = isPrivate ? "was created with --private" : `has ${nodes.length} nodes`;
     throw new RaftLiteError(
@@ -125,6 +119,7 @@ async function runScenarios(
       run: (id, lines) => runOnNode(context, deployed, id, "logs", lines),
     },
     (words) => context.commandLine(words),
+    context.token,
   );
   const interrupt = (): void => {
     context.say(

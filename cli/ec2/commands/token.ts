@@ -26,7 +26,7 @@ export async function token(options: TokenOptions, tools: Tools): Promise<number
     const cluster = await context.existing();
     if (!cluster.record.hasTokens) {
       const how = howToTurnOnAuth(context.account.commandLine);
-      throw new RaftLiteError("no-tokens", `the cluster ${options.name} was created without --auth: ${how}`);
+      throw new RaftLiteError("no-tokens", `the cluster ${options.name} has no tokens: ${how}`);
     }
     if (list !== null) return replaceList(context, cluster, list);
     if (context.token === null) {

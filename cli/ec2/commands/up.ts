@@ -14,6 +14,8 @@ import { startBackups, stopBackups, withWayBack } from "../nodes/backups.ts";
 import { missing, showHealth } from "../nodes/health.ts";
 import { markBootstrapped, withMoreNodes } from "../nodes/members.ts";
 import { refuseMixedReleases } from "../nodes/releases.ts";
+import type { BackupTarget } from "../plan/backup-target.ts";
+import { backupFlags } from "../plan/backup-target.ts";
 import type { BundleName, ClusterRecord, DeployedCluster, FoundResources } from "../plan/model.ts";
 import { backupFolder, NO_BACKUPS } from "../plan/names.ts";
 import { isNewcomer, planUp, refuseLostData } from "../plan/plan.ts";
@@ -106,11 +108,11 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   const stopsBackups = options.requested.backupTo === NO_BACKUPS && found.record !== null && !options.dryRun;
   // A restore is not over before all nodes are members, even if all resources exist.
   if (plan.steps.length === 0 && isRestoring(record) && !options.dryRun)
-    return finish(context, options, plan, found, record.backupTo);
+    return finish(context, options, plan, found, record);
   if (plan.steps.length === 0) {
     for (const line of nodeLines(cluster)) context.say(line);
     if (stopsBackups) await stopBackups(context, cluster);
-    const backup = options.dryRun ? undefined : await backUp(context, options, cluster, record.backupTo);
+    const backup = options.dryRun ? undefined : await backUp(context, options, cluster, record);
     context.document({
       ...summary(context, { steps: [], notes: [] }),
       nodes: describeNodes(cluster),
@@ -119,12 +121,21 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
     if (backup === undefined && !stopsBackups) context.say("nothing to do");
     return 0;
   }
-  const attempt = { record, clientCidr: given?.join(","), restore: options.restore };
+  const {
+    nodes,
+    instanceType,
+    dataGb,
+    subnets,
+    private: isPrivate,
+    instanceProfile,
+    auth,
+  } = options.requested;
+  const attempt = { record, auth, clientCidr: given?.join(","), restore: options.restore };
   await withAdvice(account, attempt, () => preflight(account, cluster));
   const subnetAddresses = record.isPrivate ? await noteSubnetAddresses(context, record) : 0;
   const estimate = estimateCost({ ...record, nodes: record.nodes.length, subnetAddresses });
   showPlan(context, record, plan, costLines(estimate, account.region));
-  warnIfOpen(context, clientCidrs ?? []);
+  warnIfOpen(context, record, clientCidrs ?? []);
   if (options.dryRun) {
     context.document({ ...summary(context, plan), dryRun: true, estimate });
     return 0;
@@ -132,7 +143,6 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   if (!(await context.mayGoOn(`Apply these ${plan.steps.length} steps?`, options.yes))) return 1;
   // The record does not hold the clients' blocks, and the run may stop before the security group does.
   // The run may also stop before the record is stored, so all settings are repeated.
-  const { nodes, instanceType, dataGb, subnets, private: isPrivate, instanceProfile } = options.requested;
   const again = [
     "up",
     nodes && `--nodes ${nodes}`,
@@ -141,8 +151,8 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
     subnets && `--subnets ${subnets.join(",")}`,
     isPrivate && "--private",
     instanceProfile && `--instance-profile ${instanceProfile}`,
-    record.hasTokens && "--auth",
-    (record.backupTo !== undefined || stopsBackups) && `--backup-to ${record.backupTo ?? NO_BACKUPS}`,
+    auth !== undefined && (auth ? "--auth" : "--no-auth"),
+    (record.backupTo !== undefined || stopsBackups) && backupFlags(record, account.id),
     options.restore && `--restore ${quoted(options.restore)}`,
     given !== null && `--client-cidr ${attempt.clientCidr}`,
   ]
@@ -151,7 +161,7 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
   const advice = `Run \`${context.commandLine(again)}\` to resume, or \`${context.commandLine("destroy")}\` to clean up.`;
   await withAdvice(account, attempt, () => executePlan(context, plan, found, record, options.wait, advice));
   if (stopsBackups) await stopBackups(context, cluster);
-  return finish(context, options, plan, await discover(account), found.record?.backupTo);
+  return finish(context, options, plan, await discover(account), found.record ?? {});
 }
 
 /** Executes the plan. Joining nodes start one at a time: each must be a member before the next one starts. */
@@ -257,7 +267,7 @@ function showPlan(
   const { account } = context;
   context.say(`Cluster ${account.cluster} in ${account.region}, account ${account.id}:`);
   for (const { id, zone } of record.nodes) context.say(`    ${id} in ${zone}, ${record.instanceType}`);
-  if (record.hasTokens) context.say("    clients need a token");
+  context.say(record.hasTokens ? "    clients need a token" : "    clients need no token");
   const folder = backupFolder(account.cluster, record);
   if (folder !== undefined) context.say(`    hourly backups to ${folder}/`);
   if (context.backup !== undefined && isRestoring(record))
@@ -277,11 +287,15 @@ async function backUp(
   context: DeployContext,
   { requested }: UpOptions,
   cluster: DeployedCluster,
-  before: string | undefined,
+  before: BackupTarget,
 ): Promise<string | undefined> {
   const folder = backupFolder(context.account.cluster, cluster.record);
   if (folder === undefined) return undefined;
-  const request = { folder, isRequested: requested.backupTo !== undefined, before };
+  const request = {
+    folder,
+    isRequested: (requested.backupTo ?? requested.backupAccount) !== undefined,
+    before,
+  };
   return (await startBackups(context, cluster, request)) ?? undefined;
 }
 
@@ -290,7 +304,7 @@ async function finish(
   options: UpOptions,
   plan: DeployPlan,
   found: FoundResources,
-  backupToBefore: string | undefined,
+  before: BackupTarget,
 ): Promise<number> {
   const { record } = found;
   if (record === null) {
@@ -306,24 +320,19 @@ async function finish(
   for (const line of nodeLines(cluster)) context.say(line);
   // A cluster that has lost a node needs its backups most, so a change of the bucket alone does not wait for that node.
   const isOnlyBackups =
-    options.requested.backupTo !== undefined &&
+    (options.requested.backupTo ?? options.requested.backupAccount) !== undefined &&
     plan.steps.every(({ kind }) => /^write-(record|role-policy)$/.test(kind));
   const health = isOnlyBackups ? await showHealth(context, cluster) : null;
   const isDegraded = health !== null && !health.isUnreachable && missing(health, ids) !== "";
   const explain = (error: unknown): never => {
-    const hasMoved = backupToBefore !== undefined && backupToBefore !== record.backupTo;
-    throw hasMoved ? withWayBack(context, cluster, error, backupToBefore) : error;
+    const hasMoved = before.backupTo !== undefined && before.backupTo !== record.backupTo;
+    throw hasMoved ? withWayBack(context, cluster, error, before) : error;
   };
   const ready = isDegraded ? null : await awaitHealth(context, cluster, ids, options.wait).catch(explain);
   if (ready && isRestoring(record) && plan.lost.length === 0) await endRestore(context, cluster);
   const nodes = describeNodes(cluster);
   context.say("");
-  if (record.hasTls) context.say(`${context.commandLine("ca")} > ca.pem`);
-  const caFile = record.hasTls ? "ca.pem" : undefined;
-  const firstSteps = record.hasTokens
-    ? [`${context.commandLine("token")} > token`, context.commandLine('command "SET x=5"')]
-    : firstWriteLines(`${nodes[0]?.url}`, { caFile });
-  for (const line of firstSteps) context.say(line);
+  for (const line of firstSteps(context, record, `${nodes[0]?.url}`)) context.say(line);
   context.say(
     ready === null
       ? `Not waiting. Run \`${context.commandLine("status")}\` to see when the nodes have elected a leader.`
@@ -336,8 +345,23 @@ async function finish(
   const isStarting = ready === null && plan.steps.some(({ kind }) => /^(run|start)-instance$/.test(kind));
   if (isStarting && record.backupTo !== undefined)
     context.say(`No backup was taken: run \`${context.commandLine("up")}\` again when the nodes are ready.`);
-  const backup = isStarting ? undefined : await backUp(context, options, cluster, backupToBefore);
+  const backup = isStarting ? undefined : await backUp(context, options, cluster, before);
   context.document({ ...summary(context, plan), ready, nodes, backup });
   for (const node of plan.lost) refuseLostData(node, found, (words) => context.commandLine(words));
   return 0;
+}
+
+/** Returns the commands that fetch the cluster's CA and token, and write a first key. */
+function firstSteps(context: DeployContext, { hasTls, hasTokens }: ClusterRecord, url: string): string[] {
+  const ca = hasTls ? [`${context.commandLine("ca")} > ca.pem`] : [];
+  const write = firstWriteLines(url, { caFile: hasTls ? "ca.pem" : undefined });
+  if (!hasTokens) return [...ca, ...write];
+  // cmd.exe cannot put a file's content into an argument.
+  const curl = process.platform === "win32" ? [] : [`${write[0]} -H "Authorization: Bearer $(cat token)"`];
+  return [
+    ...ca,
+    `${context.commandLine("token")} > token`,
+    ...curl,
+    context.commandLine('command "SET x=5"'),
+  ];
 }

@@ -47,6 +47,8 @@ export class InstanceCluster {
   readonly findings = new LabFindings();
   readonly ids: readonly string[];
   readonly commandLine: Ec2Line;
+  /** How to get the files that the curl commands of the transcript read. */
+  readonly curlNotes: string[] = [];
   readonly writes: AcknowledgedWrite[] = [];
   /** The nodes that the lab has crashed, and not yet started. */
   readonly down = new Set<string>();
@@ -60,14 +62,26 @@ export class InstanceCluster {
     { readonly epochMs: number; readonly lines: readonly InstanceLogLine[] }
   >();
 
-  constructor(instances: readonly LabInstance[], control: InstanceControl, commandLine: Ec2Line) {
+  constructor(
+    instances: readonly LabInstance[],
+    control: InstanceControl,
+    commandLine: Ec2Line,
+    token: string | null,
+  ) {
     this.commandLine = commandLine;
     this.ids = instances.map(({ node }) => node);
     this.#urls = new Map(instances.map(({ node, url }) => [node, url]));
     this.#control = control;
     this.observer.statusPath = STATUS_PATH;
-    if (instances.some(({ url }) => url.startsWith("https:")))
-      this.observer.transcript.curl = "curl --cacert ca.pem";
+    this.observer.token = token;
+    if (instances.some(({ url }) => url.startsWith("https:"))) {
+      this.observer.transcript.curl += " --cacert ca.pem";
+      this.curlNotes.push(`The curl commands need the cluster's CA: ${commandLine("ca")} > ca.pem`);
+    }
+    if (token !== null) {
+      this.observer.transcript.curl += ' -H "Authorization: Bearer $(cat token)"';
+      this.curlNotes.push(`The curl commands need a token: ${commandLine("token")} > token`);
+    }
   }
 
   /** Begins to poll the nodes. */
@@ -130,7 +144,7 @@ export class InstanceCluster {
     let pair: LabPair | undefined;
     const write = await this.#retry("no write was committed", async () => {
       const { id } = await this.leader();
-      pair ??= (await harmlessPairs(this.#urlOf(id), [wanted]))[0]!;
+      pair ??= (await harmlessPairs(this.#urlOf(id), [wanted], this.observer.token))[0]!;
       const command = `SET ${pair.key}=${pair.value}`;
       const { leader, term, index } = await this.#send(id, command);
       return { ...pair, command, leader: String(leader), term: Number(term), index: Number(index) };
@@ -164,7 +178,11 @@ export class InstanceCluster {
   async #send(id: string, command: string): Promise<ReturnType<typeof fieldsOf>> {
     const [url, path, body] = [this.#urlOf(id), "/command", { cmd: command }];
     const record = this.observer.transcript.sending(url);
-    const reply = await requestJson(url + path, { body, timeoutMs: REQUEST_TIMEOUT_MS });
+    const reply = await requestJson(url + path, {
+      body,
+      timeoutMs: REQUEST_TIMEOUT_MS,
+      token: this.observer.token,
+    });
     const text = messageText(`HTTP ${reply.status}`, reply.text ?? "");
     const outcome = reply.status === 200 ? "acknowledged" : "failed";
     record({ outcome, path, body: JSON.stringify(body), text });

@@ -51,7 +51,7 @@ export function newLinesScript(
   writes: readonly { command: string; index: number }[],
 ): string[] {
   const own = writes.flatMap(({ command, index }) => [
-    `${command}("[}])?$`,
+    `${loggedPattern(command)}("[}])?$`,
     `committed [(]index=${index}[)]$`,
   ]);
   const filter = [`!/${ENTRY_LINES}|${THREAD_LINES}/`, ...own.map((pattern) => `/[ "]${pattern}/`)].join(
@@ -61,6 +61,11 @@ export function newLinesScript(
     ...HEAD,
     `${JOURNAL} --since @${Math.floor(sinceMs / 1000)} | awk '${filter}' | tail -c ${MAX_OUTPUT_LENGTH}`,
   ];
+}
+
+/** Returns a pattern, for awk and for RegExp, of a `SET` of the lab in the log. A node with tokens logs only the value's size. */
+export function loggedPattern(command: string): string {
+  return command.replace(/=.*/, "($&| [(][0-9]+ bytes?[)])");
 }
 
 /** Parses the output of either script. */

@@ -139,7 +139,7 @@ export class InstanceLab {
 
   #result(scenarios: readonly ScenarioResult[]): LabResult {
     const { name, program, instances = [], aws } = this.#options;
-    const { findings, observer, writes, commandLine } = this.#cluster;
+    const { findings, writes, curlNotes } = this.#cluster;
     const verdict = verdictOf(scenarios, writes.length > 0);
     return {
       ok: verdict === "passed",
@@ -151,9 +151,7 @@ export class InstanceLab {
       notes: [
         `Times come from the nodes' log lines, use the instances' clocks, and are relative to ${utcText(this.#originMs!)}. ` +
           "Lines about raft-lite.service come from systemd. Lines about other clients' writes are omitted.",
-        ...(observer.transcript.curl === "curl"
-          ? []
-          : [`The curl commands need the cluster's CA: ${commandLine("ca")} > ca.pem`]),
+        ...curlNotes,
       ],
       unchecked: uncheckedRules(scenarios, findings.evidence),
       lastLines: [],

@@ -7,7 +7,7 @@ import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import type { AcknowledgedWrite, InstanceCluster } from "./instance-cluster.ts";
 import type { LabPair } from "./keys.ts";
 import type { InstanceLogLine } from "./node-log.ts";
-import { isKill, isStart, lineOfRole, roleIn } from "./node-log.ts";
+import { isKill, isStart, lineOfRole, loggedPattern, roleIn } from "./node-log.ts";
 
 /**
  * The first five scenarios of the lab, on instances. Each acts first, and then tells what happened from the nodes' logs. The
@@ -195,7 +195,7 @@ function committedText(
 ): string {
   const own = lines.filter(({ id }) => id === leader);
   const tookMs = between(
-    own.findLast(({ text }) => text.endsWith(`Append log entry ${command}`)),
+    own.findLast(({ text }) => new RegExp(`Append log entry ${loggedPattern(command)}$`).test(text)),
     own.find(({ text }) => text.endsWith(`Entry committed (index=${index})`)),
   );
   const took = tookMs === null ? "" : `, ${duration(tookMs)} after appending it`;
@@ -206,7 +206,7 @@ function returnText(lines: readonly InstanceLogLine[], id: string, { command }: 
   const own = lines.filter((line) => line.id === id);
   const tookMs = between(
     own.findLast(isStart),
-    own.findLast(({ text }) => text.includes("] Apply ") && text.endsWith(` ${command}`)),
+    own.findLast(({ text }) => new RegExp(`\\] Apply (.* )?${loggedPattern(command)}$`).test(text)),
   );
   return `${id} was restarted and ${tookMs === null ? "caught up" : `applied ${command} within ${duration(tookMs)} of opening its port`}.`;
 }

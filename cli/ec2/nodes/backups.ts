@@ -3,9 +3,11 @@ import { printable } from "../../../shared/text/printable.ts";
 import { poll } from "../aws/pace.ts";
 import { QUERY_WAIT_MS, runRemotely } from "../aws/remote.ts";
 import type { DeployContext } from "../context/deploy-context.ts";
+import type { BackupTarget } from "../plan/backup-target.ts";
+import { backupFlags, ownerToCheck } from "../plan/backup-target.ts";
 import type { DeployedCluster } from "../plan/model.ts";
 import type { NodeName } from "../plan/names.ts";
-import { BACKUP_TO_FILE, NO_BACKUPS } from "../plan/names.ts";
+import { BACKUP_OWNER_FILE, BACKUP_TO_FILE } from "../plan/names.ts";
 import { instanceOf } from "../plan/plan.ts";
 import { showHealth } from "./health.ts";
 import { runOnNode } from "./node-service.ts";
@@ -17,8 +19,11 @@ import { runOnNode } from "./node-service.ts";
 
 const SCRIPT = "/opt/raft-lite/current/backup";
 const REQUIRE_SCRIPT = `[ -x ${SCRIPT} ] || { echo "its release cannot take backups: run ec2 update" >&2; exit 1; }`;
-/** Prints three lines: the scheduled folder, `TIME URL` of the last success, and `TIME FOLDER REASON` of a later failure. */
-const READ_STATE = `for file in ${BACKUP_TO_FILE} /var/lib/raft-lite/backup-good /var/lib/raft-lite/backup-failed; do printf '%s\\n' "$(cat $file 2>/dev/null)"; done`;
+/**
+ * Prints four lines: the scheduled folder, `TIME URL` of the last success, `TIME FOLDER REASON` of a later failure, and the
+ * owner that is checked.
+ */
+const READ_STATE = `for file in ${BACKUP_TO_FILE} /var/lib/raft-lite/backup-good /var/lib/raft-lite/backup-failed ${BACKUP_OWNER_FILE}; do printf '%s\\n' "$(cat $file 2>/dev/null)"; done`;
 const UNSCHEDULE = `[ ! -e ${BACKUP_TO_FILE} ] || systemctl disable --quiet --now raft-lite-backup.timer; rm -f ${BACKUP_TO_FILE}`;
 
 const OVERDUE_AFTER_MS = 2 * 3_600_000;
@@ -78,8 +83,8 @@ interface BackupRequest {
   readonly folder: string;
   /** Whether the user has passed `--backup-to`. */
   readonly isRequested: boolean;
-  /** The cluster's `backupTo` before this command. */
-  readonly before: string | undefined;
+  /** The cluster's target before this command. */
+  readonly before: BackupTarget;
 }
 
 /**
@@ -105,7 +110,8 @@ export async function startBackups(
     const url = newest(nodes.map((one) => one.anyGood))?.text ?? "";
     if (url.startsWith(`${folder}/`)) throw cause;
     const [worked, file] = url.split(folder.slice(folder.lastIndexOf("/")));
-    throw withWayBack(context, cluster, cause, file === undefined ? request.before : worked);
+    const isEarlier = file !== undefined && worked !== request.before.backupTo;
+    throw withWayBack(context, cluster, cause, isEarlier ? { backupTo: worked! } : request.before);
   }
 }
 
@@ -114,14 +120,15 @@ export function withWayBack(
   context: DeployContext,
   { record }: DeployedCluster,
   cause: unknown,
-  before: string | undefined,
+  before: BackupTarget,
 ): unknown {
   if (!(cause instanceof RaftLiteError)) return cause;
-  const line = (target: string): string => `\`${context.commandLine(`up --backup-to ${target}`)}\``;
+  const line = (target: BackupTarget): string =>
+    `\`${context.commandLine(`up ${backupFlags(target, context.account.id)}`)}\``;
   const advice =
-    before === undefined || before === record.backupTo
-      ? `To turn backups off, run ${line(NO_BACKUPS)}`
-      : `Backups to ${before} have stopped: run ${line(before)} to switch back to that bucket`;
+    before.backupTo === undefined || before.backupTo === record.backupTo
+      ? `To turn backups off, run ${line({})}`
+      : `Backups to ${before.backupTo} have stopped: run ${line(before)} to switch back to that bucket`;
   return new RaftLiteError(cause.code, `${cause.message}. ${advice}`, { cause });
 }
 
@@ -161,11 +168,12 @@ async function scheduleAndBackUp(
   nodes: readonly NodeBackups[],
   { folder, isRequested }: BackupRequest,
 ): Promise<string | null> {
+  const setOwner = `echo ${ownerToCheck(cluster.record) ?? ""} >${BACKUP_OWNER_FILE}`;
   for (const { node } of nodes.filter(({ isScheduled }) => !isScheduled)) {
     // The file is written before the timer starts. So it is removed on failure, to make the next `up` try again.
     const schedule = `echo ${folder} >${BACKUP_TO_FILE}; ${SCRIPT} --schedule || { rm ${BACKUP_TO_FILE}; exit 1; }`;
     await context.progress.task(`~ hourly backups on ${node}`, () =>
-      runOnNode(context, cluster, node, "scheduling backups", [REQUIRE_SCRIPT, schedule]),
+      runOnNode(context, cluster, node, "scheduling backups", [REQUIRE_SCRIPT, setOwner, schedule]),
     );
   }
   if (!isRequested && nodes.some(({ good }) => good !== undefined)) return null;
@@ -193,11 +201,15 @@ async function takeBackup(
   );
   if (status === "Success") return printable(stdout.trim());
   const reason = printable(stderr.trim().split("\n").at(-1) || status).replace(/\.$/, "");
+  const { backupAccount } = cluster.record;
+  const owned = backupAccount
+    ? ` in account ${backupAccount} (for another account, pass --backup-account ID)`
+    : "";
   // Errors of the download begin with the program's name, and those of the upload come from the AWS CLI.
   const advice =
     lacksQuorum || reason.startsWith("raft-lite:")
       ? `A backup needs a running node and a quorum: check \`${context.commandLine("status")}\`. Then run`
-      : `The bucket must exist, and the instances need s3:PutObject on ${folder}/. The cluster is still running. Run`;
+      : `The bucket must exist${owned}, and the instances need s3:PutObject on ${folder}/. The cluster is still running. Run`;
   throw new RaftLiteError(
     "backup-failed",
     `the backup on ${node} failed: ${reason}. ` +
@@ -216,14 +228,14 @@ function askNodes(context: DeployContext, cluster: DeployedCluster, folder: stri
         [READ_STATE],
         QUERY_WAIT_MS,
       );
-      const [scheduled, good = "", failed = ""] = output.split("\n");
+      const [scheduled, good = "", failed = "", owner = ""] = output.split("\n");
       // A volume may hold the state of another folder, from an earlier cluster or an earlier `--backup-to`.
       const read = (line: string, start: string): Attempt | undefined => {
         const [, seconds, text] = /^(\d{1,12}) (.*)/.exec(line) ?? [];
         if (!text?.startsWith(start)) return undefined;
         return { node, atMs: Number(seconds) * 1000, text: printable(text.replace(`${folder} `, "")) };
       };
-      const isScheduled = scheduled === folder;
+      const isScheduled = scheduled === folder && owner === (ownerToCheck(cluster.record) ?? "");
       return {
         node,
         isScheduled,

@@ -73,6 +73,8 @@ export interface ClusterRecord {
   readonly hasTokens?: boolean;
   /** `s3://BUCKET/PREFIX` for the hourly backups, without a final slash. */
   readonly backupTo?: string;
+  /** The account that must own the bucket of `backupTo`. Absent if that was set before 0.13: any owner is then accepted. */
+  readonly backupAccount?: string;
   /**
    * Set if `up --restore` created the cluster: the backup's SHA-256, and the node that restores it. The other nodes join that
    * one. The restore is over once `isFounded` is set.

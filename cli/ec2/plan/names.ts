@@ -64,6 +64,8 @@ export const TOKEN_FILE = "/run/raft-lite/tokens";
 
 /** The file that names the S3 folder for bundle/backup. An instance without it takes no backups. */
 export const BACKUP_TO_FILE = "/etc/raft-lite/backup-to";
+/** The file that names the account whose ownership of the bucket bundle/backup checks. It may be empty or missing. */
+export const BACKUP_OWNER_FILE = "/etc/raft-lite/backup-owner";
 /** The value of `--backup-to` that turns backups off. It is never stored. */
 export const NO_BACKUPS = "none";
 
@@ -121,7 +123,7 @@ export function resourceNames(cluster: string, account: string, region: string) 
     ca: `/raft-lite/${cluster}/ca`,
     /** The nodes' key and certificate, and the CA's certificate. */
     certificate: `/raft-lite/${cluster}/certificate`,
-    /** The token list of a cluster with `--auth`. */
+    /** The token list of a cluster with tokens. */
     tokens: `/raft-lite/${cluster}/tokens`,
   };
 }

@@ -36,6 +36,7 @@ const isRecord = object({
   hasTokens: optional(flag),
   // The value becomes part of a shell command.
   backupTo: optional((value): value is string => text(value) && /^s3:\/\/[\w./=@+-]+$/.test(value)),
+  backupAccount: optional((value): value is string => text(value) && /^\d{12}$/.test(value)),
   restore: optional(object({ sha256, node: isNodeId })),
   isRolledBack: flag,
   bundle,

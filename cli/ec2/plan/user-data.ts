@@ -4,6 +4,7 @@ import { packageFile } from "../../package-files.ts";
 import type { PlacedNode } from "./model.ts";
 import type { NodeName } from "./names.ts";
 import {
+  BACKUP_OWNER_FILE,
   BACKUP_TO_FILE,
   bundleKey,
   CA_FILE,
@@ -56,6 +57,8 @@ export interface NodeLaunch {
   readonly tokensParameter?: string | undefined;
   /** The S3 URL of the folder for hourly backups. */
   readonly backupFolder?: string | undefined;
+  /** The account whose ownership of that folder's bucket the instance checks. */
+  readonly backupOwner?: string | undefined;
   /** The S3 URL of a backup that the node restores before its first start, if its volume is empty. */
   readonly restoreFrom?: string | undefined;
 }
@@ -73,6 +76,7 @@ export function userData(launch: NodeLaunch): string {
     "write_files:",
     ...file("/etc/raft-lite/node.env", "0644", environmentFile(launch)),
     ...(launch.keepsId ? file(KEEP_ID_FILE, "0644", launch.id) : []),
+    ...(launch.backupOwner ? file(BACKUP_OWNER_FILE, "0644", launch.backupOwner) : []),
     ...(launch.backupFolder ? file(BACKUP_TO_FILE, "0644", plain("--backup-to", launch.backupFolder)) : []),
     ...file("/opt/raft-lite/boot", "0755", script("boot")),
     ...file("/opt/raft-lite/fetch", "0755", script("fetch")),

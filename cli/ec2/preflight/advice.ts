@@ -5,6 +5,7 @@ import { findInstances } from "../aws/discover.ts";
 import { awsReason, rawError } from "../aws/explain.ts";
 import { findNetwork } from "../aws/network.ts";
 import { fittingType, isStandardFamily, totalVcpus, vcpuQuota, vcpusRunning } from "../aws/quotas.ts";
+import { backupFlags } from "../plan/backup-target.ts";
 import type { ClusterRecord } from "../plan/model.ts";
 import type { RequestedCluster } from "./wanted.ts";
 import { DEFAULT_DATA_GB, DEFAULT_INSTANCE_TYPE, DEFAULT_NODES, hasNoInstance } from "./wanted.ts";
@@ -18,6 +19,8 @@ interface LaunchAttempt {
   readonly replacing?: string;
   /** The `--client-cidr` of `up`, which the record does not hold. */
   readonly clientCidr?: string | undefined;
+  /** The `--auth` of `up`, which may be about to change a stored record. */
+  readonly auth?: boolean | undefined;
   /** The file of `up --restore`. */
   readonly restore?: string | undefined;
 }
@@ -53,7 +56,7 @@ async function remedyFor(
   const instances = await findInstances(account);
   const restoring = attempt.restore === undefined ? "" : ` --restore ${quoted(attempt.restore)}`;
   const upLine = async (change: RequestedCluster): Promise<string> =>
-    `\`${account.commandLine((await upWords(account, record, change, attempt.clientCidr)) + restoring)}\``;
+    `\`${account.commandLine((await upWords(account, record, { ...change, auth: attempt.auth }, attempt.clientCidr)) + restoring)}\``;
   if (error.details.limit === "addresses") {
     if (replacing !== undefined || !hasNoInstance({ instances })) return null;
     return `deploy without Elastic IPs (for clients in the VPC only): ${await upLine({ private: true })}`;
@@ -127,8 +130,9 @@ export async function upWords(
     record.dataGb !== DEFAULT_DATA_GB && `--data-gb ${record.dataGb}`,
     !isUsual && `--subnets ${subnets.join(",")}`,
     record.instanceProfile !== undefined && `--instance-profile ${record.instanceProfile}`,
-    record.hasTokens && "--auth",
-    record.backupTo !== undefined && `--backup-to ${record.backupTo}`,
+    change.auth && "--auth",
+    !record.hasTokens && "--no-auth",
+    record.backupTo !== undefined && backupFlags(record, account.id),
     clientCidr !== undefined && `--client-cidr ${clientCidr}`,
   ];
   return words.filter(Boolean).join(" ");

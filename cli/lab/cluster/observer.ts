@@ -72,6 +72,8 @@ export class Observer implements HarnessEvents {
   waitTimeoutMs: number;
   /** What is polled at each node. */
   statusPath = "/status";
+  /** The token for those requests. */
+  token: string | null = null;
   /** Whether a node has exited unexpectedly. */
   hasExit = false;
   /** When the last pause of a node ended, or -1. The pauses of an excused node do not count. */
@@ -170,7 +172,7 @@ export class Observer implements HarnessEvents {
     for (; isWatched(); await sleep(ASK_EVERY_MS)) {
       const askedMs = this.journal.now;
       const wasExcused = id === this.#excused;
-      const reply = await replyOrReason(watch.url, { timeoutMs: ASK_TIMEOUT_MS });
+      const reply = await replyOrReason(watch.url, { timeoutMs: ASK_TIMEOUT_MS, token: this.token });
       if (!isWatched()) return;
       if (!wasExcused && this.journal.now - askedMs > PAUSE_MS) this.pausedMs = this.journal.now;
       const status = statusIn(reply);

@@ -175,7 +175,7 @@ export const EC2_USE: CommandUse = {
     expect(await contents(AWS_ENDPOINT_URL!)).toEqual(WHOLE);
     expect(await ec2("status", 1)).toMatch(/^A +us-east-1\w +i-\w+ +running /m);
     expect(new X509Certificate(await ec2("ca")).subject).toContain("Raft Lite CA");
-    expect(await ec2("token", 1)).toContain("created without --auth");
+    expect(await ec2("token")).toMatch(/^[0-9a-f]{64}$/m);
     expect(await ec2("command GET x", 1)).toContain("no node is reachable");
     await ec2("logs --node A");
     expect(await ec2("stop A --force")).toContain("A is stopped");

@@ -55,7 +55,7 @@ describe.skipIf(whyNoHosts() !== null)("the lab on EC2", { timeout: LONG_MS }, (
     );
 
   test("up names --instance-profile, and with it starts three nodes on volumes of noise", async () => {
-    const up = `up --yes --client-cidr ${OPERATOR}`;
+    const up = `up --yes --no-auth --client-cidr ${OPERATOR}`;
     expect((await ec2(up, 1)).stderr).toContain("--instance-profile");
     await ec2(`${up} --instance-profile ${LAB_PROFILE}`);
     for (const id of IDS) {

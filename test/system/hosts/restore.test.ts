@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
+import type { LabResult } from "../../../cli/lab/cluster/result.ts";
 import { backupFile } from "../../cli/ec2/support/backup-file.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { whyNoHosts } from "./support/allowed.ts";
@@ -9,7 +10,7 @@ import { OPERATOR, Region } from "./support/region.ts";
 const LONG_MS = 240_000;
 
 test.skipIf(whyNoHosts() !== null)(
-  "`ec2 up --restore` creates three voters with the backup's keys and higher indexes, which survive their first node",
+  "`ec2 up --restore` creates three voters with the backup's keys and higher indexes, which survive their first node and pass the lab with tokens",
   { timeout: 2 * LONG_MS },
   async ({ sandbox }) => {
     const region = await Region.open(sandbox);
@@ -19,7 +20,7 @@ test.skipIf(whyNoHosts() !== null)(
       return running.stdout;
     };
     const backup = await backupFile(sandbox, "monday");
-    const up = await cli(`ec2 up --yes --json --auth --client-cidr ${OPERATOR} --restore ${backup}`);
+    const up = await cli(`ec2 up --yes --json --client-cidr ${OPERATOR} --restore ${backup}`);
     const urls = (JSON.parse(up).nodes as { url: string }[]).map(({ url }) => url);
     const [ca, token] = ["ca", "token"].map((name) => join(sandbox.directory, name));
     writeFileSync(ca!, await cli("ec2 ca"));
@@ -37,5 +38,10 @@ test.skipIf(whyNoHosts() !== null)(
     await call("kv check");
     const host = await region.hostOf("A");
     expect(await host.outputOf("ls", "/var/lib/raft-lite")).toBe("lost+found\nnode\n");
+
+    const lab: LabResult = JSON.parse(await cli("ec2 lab --yes --json --out report"));
+    expect(lab.summary).toBe("5 of 5 scenarios passed.");
+    expect(lab.scenarios[1]!.sentences[0]).toMatch(/committed SET x=5 .* after appending it/);
+    expect(lab.scenarios[3]!.sentences.join(" ")).toContain("applied SET z=20 within");
   },
 );

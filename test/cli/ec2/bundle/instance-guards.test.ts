@@ -215,6 +215,24 @@ describe.runIf(CAN_RUN)("the scripts of a release", { tags: "long" }, () => {
   });
 
   test.for([
+    ["111122223333", 0, 2],
+    ["999988887777", 1, 0],
+  ] as const)("a backup goes only to a bucket of the expected owner: %s", ([owner, status, uploads]) => {
+    using machine = new BootMachine(new Uint8Array());
+    const backUp = machine.add("backup", "bin");
+    machine.shell(`
+      mkdir -p run/raft-lite var/tmp var/lib/raft-lite; touch run/raft-lite/secret uploads
+      echo s3://safe/raft >etc/raft-lite/backup-to; echo ${owner} >etc/raft-lite/backup-owner
+      echo RAFT_PATIENCE_SECONDS=0 >>etc/raft-lite/node.env`);
+    machine.replace("raft-lite", 'echo whole >"$2"');
+    machine.replace(
+      "aws",
+      'if [ "$1" = s3 ]; then echo >>~/uploads; else [[ $* == *" --bucket safe --key raft/"*" --expected-bucket-owner 111122223333 "* ]]; fi',
+    );
+    expect([backUp().status, Number(machine.shell("wc -l <uploads"))]).toEqual([status, uploads]);
+  });
+
+  test.for([
     ["fails", "echo half; exit 1"],
     ["returns nothing", ""],
   ] as const)("the secret is not overwritten if SSM %s", ([, commands]) => {

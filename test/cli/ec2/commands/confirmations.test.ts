@@ -72,7 +72,15 @@ test("`ec2 up --dry-run` neither asks nor changes anything, even with --yes", { 
   expect(await runUnchanged(d, "up --dry-run --backup-to none")).toMatchObject({ code: 0 });
 });
 
-test.each(["destroy", "update", "replace B", "authorize", "stop B", "lab", "token"])(
+test("`ec2 update --dry-run` neither asks nor changes anything, even with --yes", async () => {
+  const d = await running();
+  d.answer = "no terminal";
+  d.bundle = bundleOf("second");
+  for (const yes of ["", " --yes"])
+    expect(await runUnchanged(d, `update --dry-run${yes}`)).toMatchObject({ code: 0 });
+});
+
+test.each(["destroy", "replace B", "authorize", "stop B", "lab", "token"])(
   "`ec2 %s` rejects --dry-run, which it does not have, before any request",
   async (line) => {
     const d = onCloud();

@@ -10,9 +10,10 @@ describe("`ec2 destroy`", () => {
     expect(code).toBe(0);
     expect(stdout.match(/^kept: data volume vol-\w+ \([ABC], 10 GB, us-east-1[abc]\)/gm)).toHaveLength(3);
     expect(stdout).toContain("nothing tagged raft-cluster=raft-lite is left except the data volumes");
-    expect(inventory(d.cloud).map(({ kind, state }) => `${kind} ${state}`)).toEqual(
-      Array(3).fill("volume available"),
-    );
+    expect(inventory(d.cloud).map(({ kind, state }) => `${kind} ${state}`)).toEqual([
+      "parameter SecureString",
+      ...Array(3).fill("volume available"),
+    ]);
     expect(await d.destroy()).toMatchObject({ code: 0, stdout: expect.stringContaining("nothing to do") });
     expect(await d.destroy({ deleteData: true })).toMatchObject({ code: 0 });
     expect(inventory(d.cloud)).toEqual([]);

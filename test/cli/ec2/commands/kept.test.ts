@@ -120,7 +120,10 @@ test("--yes and --json do not make `destroy` delete data, and it says what it wi
   expect(stdout).not.toContain("will be kept");
   for (const id of volumes) expect(stdout).toContain(id);
   expect(await d.type("destroy --yes --json")).toMatchObject({ code: 0 });
-  expect(inventory(d.cloud).map(({ id }) => id)).toEqual(volumes.toSorted());
+  expect(inventory(d.cloud).map(({ id }) => id)).toEqual([
+    "/raft-lite/raft-lite/tokens",
+    ...volumes.toSorted(),
+  ]);
 });
 
 test("the line that resumes `destroy` has --delete-data only if the failed run had it", async () => {

@@ -47,7 +47,10 @@ describe.skipIf(WHY_NOT !== null)(
       expect(await contents(moto.env.AWS_ENDPOINT_URL!)).toEqual(WHOLE);
       await killAndRepeat("destroy", "--yes");
       const kept = await contents(moto.env.AWS_ENDPOINT_URL!);
-      expect(kept).toEqual(["A", "B", "C"].map((id) => `volume of ${id}: available`));
+      expect(kept).toEqual([
+        "parameter /raft-lite/raft-lite/tokens: SecureString",
+        ...["A", "B", "C"].map((id) => `volume of ${id}: available`),
+      ]);
       await killAndRepeat("destroy", "--yes", "--delete-data");
       expect(await contents(moto.env.AWS_ENDPOINT_URL!)).toEqual([]);
       const last = await moto.run("destroy", "--yes", "--delete-data");

@@ -178,6 +178,7 @@ const WHOLE = [
   "parameter /raft-lite/raft-lite/certificate: SecureString",
   "parameter /raft-lite/raft-lite/cluster: String",
   "parameter /raft-lite/raft-lite/secret: SecureString",
+  "parameter /raft-lite/raft-lite/tokens: SecureString",
   `profile ${OWN}-us-east-1: ${OWN}-us-east-1`,
   `role ${OWN}-us-east-1: node`,
 ].toSorted();

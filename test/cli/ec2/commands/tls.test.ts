@@ -48,7 +48,7 @@ test("a cluster that an earlier release created without TLS stays without TLS", 
   expect(await d.up()).toMatchObject({ code: 0 });
   expect(await d.replace("B")).toMatchObject({ code: 0 });
   expect(await d.up({ requested: { nodes: 5 } })).toMatchObject({ code: 0 });
-  expect([schemes(d), d.cloud.ssm.parameters.size]).toEqual([["http"], 2]);
+  expect([schemes(d), d.cloud.ssm.parameters.size]).toEqual([["http"], 3]);
   expect((await d.ca()).error?.message).toContain("created without TLS");
 });
 

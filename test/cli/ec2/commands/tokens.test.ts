@@ -2,9 +2,10 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { IS_WINDOWS } from "../../../support/machine.ts";
 import type { Deployment, Run } from "../support/deployment.ts";
 import { bundleOf } from "../support/deployment.ts";
-import { instanceOf, onCloud, running } from "../support/on-cloud.ts";
+import { instanceOf, onCloud } from "../support/on-cloud.ts";
 
 const TOKENS = "/raft-lite/raft-lite/tokens";
 const RECORD = "/raft-lite/raft-lite/cluster";
@@ -15,7 +16,7 @@ const printed = async (d: Deployment) => (await d.ec2("token")).stdout.trim();
 
 async function withTokens(isPrivate = false): Promise<Deployment> {
   const d = onCloud();
-  expect(await d.up({ requested: { auth: true, private: isPrivate } })).toMatchObject({ code: 0 });
+  expect(await d.up({ requested: { private: isPrivate } })).toMatchObject({ code: 0 });
   return d;
 }
 
@@ -50,23 +51,27 @@ test.each([false, true])(
   },
 );
 
-test("a plain cluster has no tokens, and --auth explains how to add them", async () => {
-  const d = await running();
+test("a cluster with --no-auth stays without tokens, and --auth explains how to add them", async () => {
+  const d = onCloud();
+  await d.up({ requested: { auth: false } });
+  d.bundle = bundleOf("second");
+  for (const line of ["up", "update", "replace A", "up --nodes 5"])
+    expect((await d.type(line)).error).toBeNull();
   const record = stored(d, RECORD);
   expect(record).toContain('"format":1');
   expect(d.cloud.iam.policiesOf(instanceOf(d, "A").profile!).join()).not.toMatch(/tokens|PutObject/);
   for (const { error } of [await d.up({ requested: { auth: true } }), await d.ec2("token")])
-    expect(error?.message).toMatch(/destroy.*keeps the data volumes, and add --auth/);
+    expect(error?.message).toMatch(/destroy.*keeps the data volumes, .* without --no-auth/);
   expect([stored(d), stored(d, RECORD)]).toEqual([undefined, record]);
-  await d.destroy();
-  expect(await d.up({ requested: { auth: true } })).toMatchObject({ code: 0 });
+  expect((await d.destroy()).stdout).toContain(" --no-auth ");
+  expect(await d.up()).toMatchObject({ code: 0 });
   expect(stored(d)).toMatch(/^admin /);
 });
 
 test("--auth on a cluster without instances deploys the local release, and allows no rollback", async () => {
   const d = onCloud();
   d.cloud.misbehaviour.denied.add("iam:CreateInstanceProfile");
-  await d.up();
+  expect((await d.up({ requested: { auth: false } })).stdout).toContain("up --no-auth");
   expect(stored(d, RECORD)).toContain(d.bundle.sha256);
   d.cloud.misbehaviour.denied.clear();
   d.bundle = bundleOf("second");
@@ -129,7 +134,7 @@ test("the tokens are kept as long as the volumes, and turn --auth on", async () 
   const d = await withTokens();
   const admin = await printed(d);
   const { stdout } = await d.destroy();
-  expect(stdout).toContain("up --auth --region");
+  expect(stdout).toContain("up --region");
   expect(stdout).toContain("except the data volumes and the tokens");
   expect(await d.up()).toMatchObject({ code: 0 });
   expect(await printed(d)).toBe(admin);
@@ -138,7 +143,28 @@ test("the tokens are kept as long as the volumes, and turn --auth on", async () 
   expect(stored(d)).toBeUndefined();
 });
 
-test("`ec2 lab` rejects a cluster with tokens", async () => {
-  const { error } = await (await withTokens()).ec2("lab", "--out", "no-such-report");
-  expect(error?.message).toContain("the lab needs a cluster without tokens");
+test("--no-auth opens neither a cluster with tokens nor the volumes that it has left", async () => {
+  const d = await withTokens();
+  expect((await d.type("up --no-auth")).error?.message).toContain("has tokens");
+  await d.destroy();
+  expect((await d.type("up --no-auth")).error?.message).toContain("has tokens");
+  expect(stored(d, RECORD)).toBeUndefined();
+});
+
+test.each([true, false])(
+  "instances that have lost their record keep their setting (tokens: %s)",
+  async (auth) => {
+    const d = onCloud();
+    await d.up({ requested: { auth } });
+    d.cloud.ssm.parameters.delete(RECORD);
+    expect((await d.up()).error).toBeNull();
+    expect(stored(d, RECORD)!.includes("hasTokens")).toBe(auth);
+  },
+);
+
+test.skipIf(IS_WINDOWS)("`up` prints a curl command that sends the token", async () => {
+  const { stdout } = await onCloud().up();
+  expect(stdout).toMatch(
+    / ec2 token .*> token\ncurl -X POST .* -H "Authorization: Bearer \$\(cat token\)"\n/,
+  );
 });

@@ -21,7 +21,7 @@ describe("`ec2 up`", () => {
     tags: "long",
   }, async () => {
     const d = onCloud();
-    const first = await d.up();
+    const first = await d.up({ requested: { auth: false } });
     expect(first).toMatchObject({ code: 0, error: null });
     expect(first.stdout).toMatch(/^curl -X POST https:\/\/203\.0\.113\.\d+:8000\/command /m);
     expect(new Set([...d.cloud.ec2.instances.all.values()].map(({ zone }) => zone)).size).toBe(3);

@@ -22,6 +22,8 @@ interface Script {
   /** Changes a node's response to GET. */
   onRead?: (id: string, log: Entry[]) => { status?: number; result?: string | null } | undefined;
   isTimerFast?: boolean;
+  /** The token that the nodes require. */
+  token?: string;
 }
 
 const holding = (value: string, more = {}) => ({ Value: btoa(value), Flags: 0, LockIndex: 0, ...more });
@@ -33,6 +35,8 @@ async function scriptedCluster(script: Script) {
   const server = createServer(async (request, response) => {
     const [, id, route, , key] = request.url!.split("/");
     if (id === state.down) return request.destroy();
+    if (script.token && request.headers.authorization !== `Bearer ${script.token}`)
+      return response.writeHead(401).end();
     const { leader, term } = state;
     if (route === "v1") {
       const found = script.keys?.[key!];
@@ -75,6 +79,7 @@ async function scriptedCluster(script: Script) {
       run: async () => "now 1800000000.0\n",
     },
     String,
+    script.token ?? null,
   );
   onTestFinished(() => {
     cluster.close();
@@ -111,6 +116,15 @@ test("nodes may have any ids, and without log lines the report claims no time or
   const page = toHtml(reportBlocks(result));
   expect(page).toMatch(/>D<\/text>/);
   expect(page).not.toContain("Roles and terms over time");
+});
+
+test("the lab sends its token, and the report's commands read it from a file", { tags: "long" }, async () => {
+  const { result } = await scriptedLab({ token: "swordfish" });
+  expect(result.summary).toBe("5 of 5 scenarios passed.");
+  const report = toMarkdown(reportBlocks(result));
+  expect(report).toContain('curl -H "Authorization: Bearer $(cat token)" -X POST');
+  expect(result.notes).toContain("The curl commands need a token: token > token");
+  expect(JSON.stringify(result)).not.toContain("swordfish");
 });
 
 test("writes that push the lab's entries out of /status fail nothing", { tags: "long" }, async () => {
@@ -160,7 +174,7 @@ test.for([
   ["a session", { x: holding("5", { Session: "s", LockIndex: 1 }) }, false],
 ] as const)("the lab keeps plain x, y and z only if that destroys nothing: %s", async ([, keys, isPlain]) => {
   const { instances } = await scriptedCluster({ keys });
-  const pairs = await harmlessPairs(instances[0]!.url, LAB_PAIRS);
+  const pairs = await harmlessPairs(instances[0]!.url, LAB_PAIRS, null);
   expect(pairs.map(({ key }) => key).join()).toMatch(isPlain ? /^x,y,z$/ : /^x(\d+),y\1,z\1$/);
 });
 

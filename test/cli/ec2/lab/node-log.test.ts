@@ -56,12 +56,15 @@ describe.skipIf(IS_WINDOWS)("the scripts' filters", { tags: "long" }, () => {
     logText("A", { type: "entry-applied", cmd }),
   ];
 
-  test("keep the lab's entries and all other events, but no entry of another client", () => {
-    const kept = [...entryLines("SET x=5", 7), logText("A", { type: "leader", term: 2 }), "an error"];
-    const others = [...entryLines("SET x=55", 77), ...entryLines("SET password=SET", 8)];
-    const lines = filtered(newLinesScript(0, [{ command: "SET x=5", index: 7 }]), [...others, ...kept]);
-    expect(lines.map(({ text }) => text)).toEqual(kept);
-  });
+  test.each(["SET x=5", "SET x (1 byte)"])(
+    "keep the lab's %s and all other events, but no entry of another client",
+    (logged) => {
+      const kept = [...entryLines(logged, 7), logText("A", { type: "leader", term: 2 }), "an error"];
+      const others = [...entryLines("SET x=55", 77), ...entryLines("SET password=SET", 8)];
+      const lines = filtered(newLinesScript(0, [{ command: "SET x=5", index: 7 }]), [...others, ...kept]);
+      expect(lines.map(({ text }) => text)).toEqual(kept);
+    },
+  );
 
   test("find an election behind any number of entries", () => {
     const election = [

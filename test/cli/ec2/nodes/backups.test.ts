@@ -30,14 +30,15 @@ test("`up` takes the first backup, and the role may only upload into the cluster
   expect(stdout).toContain(`Backup: ${url}\n`);
   const policy = JSON.parse(d.cloud.iam.policiesOf(instanceOf(d, "A").profile!)[0]!);
   const own = url.replace("s3://", "arn:aws:s3:::");
+  const context = { "s3:ResourceAccount": d.cloud.world.account };
   const actions = ["PutObject", "AbortMultipartUpload", "GetObject", "DeleteObject"];
-  expect(actions.map((action) => isAllowed(policy, `s3:${action}`, own, {}))).toEqual([
+  expect(actions.map((action) => isAllowed(policy, `s3:${action}`, own, context))).toEqual([
     true,
     true,
     false,
     false,
   ]);
-  expect(isAllowed(policy, "s3:PutObject", "arn:aws:s3:::safe/raft/raft-lite-0/x", {})).toBe(false);
+  expect(isAllowed(policy, "s3:PutObject", "arn:aws:s3:::safe/raft/raft-lite-0/x", context)).toBe(false);
   expect((await d.up()).stdout).toContain("nothing to do");
   await d.up({ requested, dryRun: true });
   expect(d.nodes.backups.taken).toHaveLength(1);
@@ -45,7 +46,8 @@ test("`up` takes the first backup, and the role may only upload into the cluster
 });
 
 test("a running cluster gets backups after an update, and its new instances keep them", async () => {
-  const d = await running();
+  const d = onCloud();
+  await d.up({ requested: { auth: false } });
   d.bundle = bundleOf("second");
   expect((await d.up({ requested })).error?.message).toMatch(/run `.* update.*` first/);
   expect((await d.status()).stdout).not.toContain("backup");
@@ -104,7 +106,7 @@ test.each([false, true])(
     expect((await d.up()).stdout).toContain("nothing to do");
     const scripts = vi.spyOn(d.nodes.backups, "execute");
     await d.up({ requested });
-    expect(scripts.mock.calls.filter(([, , line]) => line.includes("--schedule"))).toHaveLength(3);
+    expect(scripts.mock.calls.filter(([, , lines]) => lines.join().includes("--schedule"))).toHaveLength(3);
     expect(d.nodes.backups.taken).toHaveLength(2);
   },
 );

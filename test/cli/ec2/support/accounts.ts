@@ -31,14 +31,16 @@ export function forbidNewRoles(
   misbehaviour.denied.add("service-quotas:GetServiceQuota");
   const Action = [
     "s3:GetObject",
+    "s3:PutObject",
     "ssm:GetParameter",
     "ssm:UpdateInstanceInformation",
     "ssmmessages:*",
     "ec2messages:*",
   ];
-  // The role may read everything. The fake nodes expand no wildcard, so the resources of `cluster` are named too.
-  const { bucket, secret, certificate, ca } = resourceNames(cluster, world.account, world.region);
-  const parameters = [secret, certificate, ca].map((name) => `arn:aws:ssm:*:*:parameter${name}`);
+  // The role may read everything, and write to any bucket. The fake nodes expand no wildcard, so the resources of
+  // `cluster` are named too.
+  const { bucket, secret, certificate, ca, tokens } = resourceNames(cluster, world.account, world.region);
+  const parameters = [secret, certificate, ca, tokens].map((name) => `arn:aws:ssm:*:*:parameter${name}`);
   const Resource = ["*", `arn:aws:s3:::${bucket}/*`, ...parameters];
   const policy = { Version: "2012-10-17", Statement: [{ Effect: "Allow", Action, Resource }] };
   const existing = (kind: string) => ({ ...world.entity(kind, new Map()), seenFrom: -Infinity });

@@ -4,5 +4,5 @@ export const CLOUDSHELL_LINES = [
   "cd raft-lite",
   "npm ci --cache /tmp/npm",
   "node bin/raft-lite.js ec2 doctor --instance-profile LabInstanceProfile",
-  "node bin/raft-lite.js ec2 up --instance-profile LabInstanceProfile",
+  "node bin/raft-lite.js ec2 up --no-auth --instance-profile LabInstanceProfile",
 ];

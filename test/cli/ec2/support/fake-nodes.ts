@@ -1,5 +1,5 @@
 import { createHash, X509Certificate } from "node:crypto";
-import { BACKUP_TO_FILE, KEEP_ID_FILE } from "../../../../cli/ec2/plan/names.ts";
+import { BACKUP_OWNER_FILE, BACKUP_TO_FILE, KEEP_ID_FILE } from "../../../../cli/ec2/plan/names.ts";
 import type { NodeReport, ReportedStatus } from "../../../../cli/support/cluster/node-report.ts";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import type { MemberStatus } from "../../../../shared/node/api.ts";
@@ -33,6 +33,7 @@ interface Told {
   readonly certificateParameter: string;
   readonly tokensParameter: string;
   readonly backupFolder: string;
+  readonly backupOwner: string;
   /** The S3 URL of the backup to restore, or "". */
   readonly restoreFrom: string;
   readonly scheme: "http" | "https";
@@ -421,7 +422,7 @@ export class FakeNodes {
       return { exitCode: isFetched ? 0 : 1, stdout: "", stderr: "" };
     }
     if (lines.some((one) => /\/backup\b/.test(one)))
-      return this.backups.execute(instance, readUserData(instance.userData), lines.at(-1)!);
+      return this.backups.execute(instance, readUserData(instance.userData), lines);
     if (lines.some((one) => one.startsWith("systemctl "))) return this.#control(instance, lines);
     if (program === "curl" || line.includes("| curl ")) return this.#answers(instance, line);
     if (program !== "/opt/raft-lite/fetch")
@@ -461,6 +462,7 @@ function readUserData(text: string): Told {
     certificateParameter: variable("RAFT_CERTIFICATE_PARAMETER"),
     tokensParameter: variable("RAFT_AUTH_PARAMETER"),
     backupFolder: new RegExp(`- path: ${BACKUP_TO_FILE}\n.*\n.*\n +(.*)`).exec(text)?.[1] ?? "",
+    backupOwner: new RegExp(`- path: ${BACKUP_OWNER_FILE}\n.*\n.*\n +(.*)`).exec(text)?.[1] ?? "",
     restoreFrom: variable("RAFT_RESTORE_FROM"),
     scheme: variable("RAFT_TLS_FLAGS") === "" ? "http" : "https",
     bundle: { bucket, key, sha256 },
