@@ -34,6 +34,7 @@ export const mustOccur: readonly string[] = [
   "founding: early, contested",
   "founding: after a timeout",
   "founding: after a timeout, contested",
+  "commands applied at the first level",
   "lost disks, while founding",
   "lost disks, later",
   "full disks",

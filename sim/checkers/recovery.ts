@@ -126,10 +126,9 @@ export async function awaitTimers(
 
 /**
  * Runs the final checks after the clients have stopped. The nodes must converge, serve more requests, converge again, hold
- * the same data, and stop. If `isLevelHeldBack` or `waitsForLevel`, nodes may reject commands that need a higher level.
+ * the same data, and stop. If `mayLackLevel`, nodes may reject commands that need a higher level.
  */
-export async function finish(recovery: Recovery, isLevelHeldBack = false): Promise<void> {
-  const mayLackLevel = isLevelHeldBack || waitsForLevel(recovery.cluster);
+export async function finish(recovery: Recovery, mayLackLevel = false): Promise<void> {
   await agree(recovery);
   for (const machine of members(recovery)) {
     for (let request = 0; request < requestsPerNode; request++) {
@@ -140,16 +139,6 @@ export async function finish(recovery: Recovery, isLevelHeldBack = false): Promi
   compare(recovery);
   await stop(recovery);
   compareStored(recovery);
-}
-
-/**
- * Whether the cluster is stuck at its first version because a voter has lost its disk. The leader waits ten minutes
- * for an absent member before it raises the level (docs/operating/upgrading.md), and no simulation runs that long.
- */
-export function waitsForLevel({ machines, monitor }: Recovery["cluster"]): boolean {
-  const configuration = monitor.logs.committedConfiguration;
-  if (configuration?.level !== undefined) return false;
-  return machines.some(({ id, hasLostDisk }) => hasLostDisk && roleIn(configuration, id) === "voter");
 }
 
 async function agree(recovery: Recovery): Promise<void> {

@@ -56,6 +56,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly compaction?: Partial<CompactionLimits>;
   /** @internal */
   readonly compactionStepMs?: number | undefined;
+  /** @internal */
+  readonly keepsFirstLevel?: (() => boolean) | undefined;
   readonly clock: MachineClock;
   readonly maxSyncMs: number;
   createStateMachine(): Machine;

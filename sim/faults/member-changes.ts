@@ -1,7 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
-import { waitsForLevel } from "../checkers/recovery.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { pickMachine } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
@@ -322,7 +321,6 @@ export class MemberChanges {
 
   /** Returns a legitimate reason why the machine cannot join, or null if it should be able to join. */
   #obstacleOf({ id }: SimulatedMachine): string | null {
-    if (waitsForLevel(this.#cluster)) return "at the first level";
     const voters = this.#those("voter");
     const others = voters.filter((one) => nodeIdOf(one.id) !== nodeIdOf(id));
     const living = others.filter(({ hasLostDisk }) => !hasLostDisk);

@@ -226,6 +226,7 @@ export class Monitor {
     const named = origin === entry.data.origin ? entry : { ...entry, data: { ...entry.data, origin } };
     this.effects.applied(id, named, result, commit, this.logs.committedTerm(entry.index));
     const level = this.logs.committedLog[entry.index - 1]?.configuration?.level ?? FIRST_LEVEL;
+    if (level === FIRST_LEVEL) this.#counts.add("commands applied at the first level");
     this.log.applied(id, entry, result, this.#options.now(), level);
   }
 
