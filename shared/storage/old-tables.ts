@@ -1,7 +1,7 @@
 import type { SqlStorage } from "./port.ts";
-import { SCRATCH_PREFIX } from "./table-names.ts";
+import { isBuiltIn, isReserved, SCRATCH_PREFIX } from "./table-names.ts";
 import { deleteSome } from "./table-pages.ts";
-import { attachedTo, dropObjects, renameTable, tableNames } from "./table-schema.ts";
+import { attachedTo, dropObjects, hasTable, renameTable, schemaObjects, tableNames } from "./table-schema.ts";
 
 const PREFIX = `${SCRATCH_PREFIX}old_`;
 
@@ -50,4 +50,22 @@ export class OldTables {
 /** The names of all tables that begin with `prefix`. */
 export function tablesNamed(sql: SqlStorage, prefix: string): string[] {
   return tableNames(sql).filter((name) => name.startsWith(prefix));
+}
+
+/**
+ * Returns the temporary tables that release 0.2 left behind. A program may use their names, `old_N` and `incoming_TABLE`, so a
+ * table counts only if its definition is, to the letter, that of one of the node's or the store's tables.
+ */
+export function legacyScratchTables(sql: SqlStorage): string[] {
+  const hasStore = hasTable(sql, "keys_written");
+  const tables = schemaObjects(sql)
+    .filter(({ type }) => type === "table")
+    .map(({ name, sql: definition }) => ({ name, body: definition.slice(definition.indexOf("(")) }));
+  // Without the store, a table such as `keys` is the program's.
+  const builtIn = tables.filter(({ name }) => isBuiltIn(name) && (hasStore || isReserved(name)));
+  return tables
+    .filter(({ name, body }) =>
+      builtIn.some((own) => own.body === body && (/^old_\d+$/.test(name) || name === `incoming_${own.name}`)),
+    )
+    .map(({ name }) => name);
 }

@@ -1,24 +1,11 @@
 import { RaftLiteError } from "../../errors.ts";
-import { OldTables, tablesNamed } from "../../storage/old-tables.ts";
+import { legacyScratchTables, OldTables, tablesNamed } from "../../storage/old-tables.ts";
 import type { SqlStorage } from "../../storage/port.ts";
-import {
-  foldCase,
-  isBuiltIn,
-  isLegacyScratch,
-  isReserved,
-  SCRATCH_PREFIX,
-} from "../../storage/table-names.ts";
+import { foldCase, isBuiltIn, isReserved, SCRATCH_PREFIX } from "../../storage/table-names.ts";
 import { copiedColumns, insertRows, MAX_COLUMNS } from "../../storage/table-pages.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import type { SchemaObject } from "../../storage/table-schema.ts";
-import {
-  attachedTo,
-  dropObjects,
-  hasTable,
-  references,
-  renameTable,
-  tableNames,
-} from "../../storage/table-schema.ts";
+import { attachedTo, dropObjects, hasTable, renameTable } from "../../storage/table-schema.ts";
 import { hasSqlState } from "../state-machine/open-state-machine.ts";
 import { createStage, installSome, planInstall, STAGED, stageRows } from "../state-machine/staged-tables.ts";
 import type { StateTables } from "../state-machine/state-machine.ts";
@@ -65,10 +52,7 @@ export class IncomingTables {
     this.#sql = sql;
     this.#stateTables = stateTables;
     this.#obsolete = new OldTables(sql);
-    const legacy = tableNames(sql)
-      .filter((name) => isLegacyScratch(name) && !isNamedBy(stateTables, name))
-      // Skip tables that a foreign key refers to: emptying one would change its child tables, or fail.
-      .filter((name) => references(sql).every(({ parent }) => parent !== name));
+    const legacy = legacyScratchTables(sql).filter((name) => !isNamedBy(stateTables, name));
     // Drop the leftover tables' indexes and triggers now, because the state machine's `open` may create its own under the
     // same names.
     for (const name of legacy) dropObjects(sql, attachedTo(sql, name));
