@@ -1,4 +1,3 @@
-import { damaged, rowChecksum } from "./entry-row.ts";
 import type { DurableStorage, SqlBinding, SqlCursor, SqlStorage, SqlValue } from "./port.ts";
 
 /**
@@ -43,12 +42,8 @@ interface PreparedStatement {
   readonly writes: boolean;
 }
 
-/** A one-row table that stores the alarm time across restarts. The node's host runs the timer. */
-const ALARM_TABLE =
-  "CREATE TABLE host_alarm (id INTEGER PRIMARY KEY CHECK (id = 1), at INTEGER NOT NULL, checksum INTEGER)";
-
 /**
- * Implements the storage port on SQLite, including values, cursors, transactions and the alarm. Each adapter supplies the
+ * Implements the storage port on SQLite, including values, cursors and transactions. Each adapter supplies the
  * write hooks and makes writes durable.
  *
  * `exec` reads the whole result before it returns, because an open statement would keep SQLite from checkpointing its
@@ -107,46 +102,6 @@ export abstract class SqliteStorage implements DurableStorage {
     }
     this.afterCommit();
     return result;
-  }
-
-  async setAlarm(scheduledTime: number): Promise<void> {
-    this.transactionSync(() => {
-      const at = Math.floor(scheduledTime);
-      const table = this.#alarmTable();
-      if (table === null) this.#exec(ALARM_TABLE, []);
-      // Release 0.1 created this table without the checksum column.
-      else if (!table.includes("checksum"))
-        this.#exec("ALTER TABLE host_alarm ADD COLUMN checksum INTEGER", []);
-      this.#exec("INSERT OR REPLACE INTO host_alarm (id, at, checksum) VALUES (1, ?, ?)", [
-        at,
-        rowChecksum(at),
-      ]);
-    });
-    await this.sync();
-  }
-
-  async getAlarm(): Promise<number | null> {
-    const table = this.#alarmTable();
-    if (table === null) return null;
-    // Name the columns, because in Node 22 a cached `SELECT *` fails after `ALTER TABLE`.
-    const columns = table.includes("checksum") ? "at, checksum" : "at";
-    const row = this.#exec(`SELECT ${columns} FROM host_alarm`, [])[0];
-    if (row === undefined) return null;
-    const { at, checksum = null } = row as { at: number; checksum?: number | null };
-    if (checksum === null || checksum === rowChecksum(at)) return at;
-    throw damaged("host_alarm", "id=1", "its time does not match its checksum");
-  }
-
-  async deleteAlarm(): Promise<void> {
-    if (this.#alarmTable() === null) return;
-    this.#exec("DELETE FROM host_alarm", []);
-    await this.sync();
-  }
-
-  /** Returns the alarm table's CREATE statement, or null if the table does not exist. */
-  #alarmTable(): string | null {
-    const [table] = this.#exec("SELECT sql FROM sqlite_schema WHERE name = 'host_alarm'", []);
-    return table === undefined ? null : (table.sql as string);
   }
 
   #exec(query: string, given: SqlBinding[]): Record<string, SqlValue>[] {

@@ -140,18 +140,6 @@ export class ObservedDisk implements DurableStorage {
     if (hasCode(error, "storage-failed")) this.#observer.failed();
   }
 
-  setAlarm(scheduledTime: number): Promise<void> {
-    return this.#storage.setAlarm(scheduledTime);
-  }
-
-  getAlarm(): Promise<number | null> {
-    return this.#storage.getAlarm();
-  }
-
-  deleteAlarm(): Promise<void> {
-    return this.#storage.deleteAlarm();
-  }
-
   #read(): DiskContent {
     const findTable = "SELECT 1 AS found FROM sqlite_schema WHERE name = 'entries'";
     if (this.written === noContent && this.sql.exec(findTable).toArray().length === 0) return noContent;

@@ -14,6 +14,10 @@ export interface PlatformStorage extends DurableStorage {
     put(key: string, value: unknown): void;
     delete(key: string): boolean;
   };
+  /** Sets the object's single alarm, in milliseconds since the epoch. */
+  setAlarm(scheduledTime: number): Promise<void>;
+  getAlarm(): Promise<number | null>;
+  deleteAlarm(): Promise<void>;
 }
 
 /** The first argument of a Durable Object's constructor (`DurableObjectState`). */

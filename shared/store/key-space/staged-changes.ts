@@ -158,8 +158,7 @@ export class StagedChanges {
 
   /** The most keys that one entry's prefix deletions remove one by one. */
   get maxDeletedKeys(): number {
-    const { deletions, limits } = this.#parts;
-    return deletions.areSupported ? limits.deletedKeys : limits.deletedKeysForOlder;
+    return this.#parts.limits.deletedKeys;
   }
 
   /**

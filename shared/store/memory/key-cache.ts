@@ -34,11 +34,6 @@ export interface KeySpaceLimits {
   /** The most keys that one entry's prefix deletions remove one by one. The remaining keys are deleted by a range tombstone. */
   readonly deletedKeys: number;
   /**
-   * A higher limit that replaces `deletedKeys` while an older release can still open the data. It keeps a downgrade possible
-   * for longer, because that release cannot open data with a range tombstone.
-   */
-  readonly deletedKeysForOlder: number;
-  /**
    * If an entry deletes at least this many prefixes, their keys are looked up in small steps beforehand, so that applying
    * the entry does not block the event loop for long.
    */
@@ -66,7 +61,6 @@ export const DEFAULT_LIMITS: KeySpaceLimits = {
   keysPerFlush: 512,
   changesPerFlush: 1024,
   deletedKeys: 1000,
-  deletedKeysForOlder: 10_000,
   prefixesLookedUp: 256,
   deletionsWaiting: 8192,
 };

@@ -136,7 +136,6 @@ describe("sync", () => {
       await expect(storage.sync()).rejects.toThrow(failure);
       expect(() => storage.sql.exec("SELECT 1")).toThrow(failure);
       expect(() => storage.transactionSync(() => 1)).toThrow(failure);
-      await expect(storage.getAlarm()).rejects.toThrow(failure);
       await expect(storage.close()).rejects.toThrow(failure);
       expect(syncs.calls).toHaveLength(1);
       await expect(first).rejects.toThrow(`${directory} failed (EIO`);

@@ -67,23 +67,6 @@ const mutants: readonly {
     }),
     caughtBy: "a cursor returns each row only once",
   },
-  {
-    title: "forgets its alarm",
-    wrap: (storage) => {
-      const inner = storage;
-      let alarm: number | null = null;
-      return overriding(() => ({
-        setAlarm: async (time) => {
-          alarm = time;
-        },
-        getAlarm: async () => alarm,
-        deleteAlarm: async () => {
-          alarm = null;
-        },
-      }))(inner);
-    },
-    caughtBy: "the alarm survives a restart",
-  },
 ];
 
 describe("the storage conformance suite", () => {

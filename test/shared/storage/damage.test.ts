@@ -214,19 +214,6 @@ describe("corruption at run time", () => {
     expect(() => log.read(1, 4, 1000)).toThrow(/entries, idx=2: the row is missing/);
   });
 
-  it("`getAlarm` rejects if the stored alarm is corrupt", async () => {
-    const storage = new CrashingStorage();
-    await storage.setAlarm(4_000_000_000_000);
-    storage.sql.exec("UPDATE host_alarm SET at = at + 4096");
-    await expect(storage.getAlarm()).rejects.toThrow(/table host_alarm, id=1/);
-    // Drop the checksum column, to get the table format of release 0.1.
-    storage.sql.exec("ALTER TABLE host_alarm DROP COLUMN checksum");
-    expect(await storage.getAlarm()).toBe(4_000_000_004_096);
-    await storage.setAlarm(5);
-    storage.sql.exec("UPDATE host_alarm SET at = 6");
-    await expect(storage.getAlarm()).rejects.toThrow(/table host_alarm, id=1/);
-  });
-
   it("an entry that was corrupted directly in the database file is detected", () =>
     withDirectory(async (directory) => {
       const storage = openNodeStorage(directory);

@@ -239,33 +239,6 @@ export const storageChecks: readonly StorageCheck[] = [
     expect(storage.sql.exec("SELECT v FROM t").toArray()).toEqual([{ v: 1 }, { v: 2 }]);
   }),
 
-  check("`setAlarm` replaces the previous alarm, and `deleteAlarm` clears it", async ({ storage }) => {
-    expect(await storage.getAlarm()).toBeNull();
-    await storage.deleteAlarm();
-    await storage.setAlarm(FAR_FUTURE);
-    expect(await storage.getAlarm()).toBe(FAR_FUTURE);
-    await storage.setAlarm(FAR_FUTURE + 60_000);
-    expect(await storage.getAlarm()).toBe(FAR_FUTURE + 60_000);
-    await storage.deleteAlarm();
-    expect(await storage.getAlarm()).toBeNull();
-  }),
-
-  check("the alarm survives a restart", async (under) => {
-    await under.storage.setAlarm(FAR_FUTURE);
-    expect(await (await under.restart()).getAlarm()).toBe(FAR_FUTURE);
-  }),
-
-  crashCheck("an alarm survives a crash once `setAlarm` has resolved", async (under, random) => {
-    await under.storage.setAlarm(FAR_FUTURE);
-    expect(await (await under.crash(random)).getAlarm()).toBe(FAR_FUTURE);
-  }),
-
-  crashCheck("a crash does not restore an alarm once `deleteAlarm` has resolved", async (under, random) => {
-    await under.storage.setAlarm(FAR_FUTURE);
-    await under.storage.deleteAlarm();
-    expect(await (await under.crash(random)).getAlarm()).toBeNull();
-  }),
-
   crashCheck(
     "a crash loses only the newest unsynced transactions, each as a whole",
     async (under, random) => {
@@ -306,8 +279,6 @@ export const storageChecks: readonly StorageCheck[] = [
     },
   ),
 ];
-
-const FAR_FUTURE = Date.UTC(2100, 0, 1);
 
 function check(title: string, run: (under: StorageUnderTest) => Promise<void>): StorageCheck {
   return { title, run: (make) => using(make, run) };

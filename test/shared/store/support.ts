@@ -66,18 +66,6 @@ export class TestStorage implements DurableStorage {
     return Promise.resolve();
   }
 
-  setAlarm(): Promise<void> {
-    return Promise.resolve();
-  }
-
-  getAlarm(): Promise<number | null> {
-    return Promise.resolve(null);
-  }
-
-  deleteAlarm(): Promise<void> {
-    return Promise.resolve();
-  }
-
   #exec<Row extends Record<string, SqlValue>>(query: string, bindings: SqlBinding[]): SqlCursor<Row> {
     if (bindings.length > 100) throw new Error("more than 100 bindings");
     if (bindings.length === 0 && query.includes(";")) {

@@ -42,7 +42,6 @@ function drawLimits(random: Random): KeySpaceLimits {
     keysPerFlush: random.pick([1, 1, 1, 1, 2, 4, 512]),
     changesPerFlush: random.pick([1, 4, 16, 1024]),
     deletedKeys: random.pick([0, 1, 1, 3, 1000]),
-    deletedKeysForOlder: random.pick([0, 3, 1000]),
     prefixesLookedUp: random.pick([1, 2, 256]),
     deletionsWaiting: random.pick([0, 2, 8192]),
     trimmedBytes: random.pick([0, 256]),

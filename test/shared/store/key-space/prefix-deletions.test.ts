@@ -9,13 +9,12 @@ import { Bench, del, put } from "../support.ts";
 const names = ["a/1", "a/2", "a/3", "a/4", "b"];
 const all = del("a/", { recurse: true });
 
-function filled(deletedKeys = 1, deletedKeysForOlder = 10_000): Bench {
+function filled(deletedKeys = 1): Bench {
   const bench = new Bench({
     dirtyKeys: 1,
     dirtyChanges: 1,
     keysPerFlush: 1,
     deletedKeys,
-    deletedKeysForOlder,
   });
   bench.operations(names.map((name) => put(name, "v")));
   rest(bench);
@@ -246,13 +245,13 @@ test.each([
 });
 
 test.each([
-  { version: 2, deletedKeysForOlder: 4, noted: 0, after: 2 },
-  { version: 2, deletedKeysForOlder: 3, noted: 1, after: 3 },
-  { version: 3, deletedKeysForOlder: 4, noted: 1, after: 3 },
+  { version: 2, deletedKeys: 4, noted: 0, after: 2 },
+  { version: 2, deletedKeys: 3, noted: 1, after: 3 },
+  { version: 4, deletedKeys: 3, noted: 1, after: 4 },
 ])(
-  "older releases can open the data unless it contains a range tombstone: %o",
-  ({ version, deletedKeysForOlder, noted, after }) => {
-    const bench = filled(1, deletedKeysForOlder);
+  "the first range tombstone raises the schema version to 3: %o",
+  ({ version, deletedKeys, noted, after }) => {
+    const bench = filled(deletedKeys);
     const { database } = bench.storage;
     database.exec("CREATE TABLE meta (key TEXT PRIMARY KEY, value NOT NULL, checksum INTEGER NOT NULL)");
     const insert = database.prepare("INSERT INTO meta VALUES (?, ?, ?)");
