@@ -9,7 +9,8 @@ import { readSnapshot } from "../../shared/node/snapshots/snapshot.ts";
 import { hasSqlState } from "../../shared/node/state-machine/open-state-machine.ts";
 import { isInstalling, undefinedTables } from "../../shared/node/state-machine/staged-tables.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
-import { isLegacyScratch, isReserved } from "../../shared/storage/table-names.ts";
+import { legacyScratchTables } from "../../shared/storage/old-tables.ts";
+import { isReserved } from "../../shared/storage/table-names.ts";
 import { tableNames } from "../../shared/storage/table-schema.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { KEYS } from "../../shared/store/snapshot/state-copies.ts";
@@ -97,7 +98,8 @@ function openStorage(directory: string): NodeStorage {
 
 /** The tables of the state machine. */
 function ownTables({ sql }: NodeStorage): string[] {
-  return tableNames(sql).filter((name) => !isReserved(name) && !isLegacyScratch(name));
+  const scratch = legacyScratchTables(sql);
+  return tableNames(sql).filter((name) => !isReserved(name) && !scratch.includes(name));
 }
 
 function unknownTables(directory: string, tables: readonly string[]): RaftLiteError {

@@ -20,13 +20,6 @@ export function isReserved(name: string): boolean {
   return NODE_TABLES.has(folded) || folded.startsWith(SCRATCH_PREFIX) || PLATFORM_TABLE.test(name);
 }
 
-/** Whether older releases, which did not use `SCRATCH_PREFIX`, gave this name to a temporary table. */
-export function isLegacyScratch(name: string): boolean {
-  return (
-    /^old_\d+$/.test(name) || (name.startsWith("incoming_") && isBuiltIn(name.slice("incoming_".length)))
-  );
-}
-
 /** Lower-cases ASCII letters only, which is how SQLite compares names. */
 export function foldCase(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
