@@ -18,6 +18,8 @@ x-node: &node
 x-settings: &settings
   RAFT_PEERS: node1:8000,node2:8000,node3:8000
   RAFT_AUTO_JOIN: "1"
+  # A request to a published port comes from the network's gateway, which a protected node would refuse.
+  RAFT_HOST: 0.0.0.0
 
 services:
   node1:

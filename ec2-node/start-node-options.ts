@@ -18,6 +18,7 @@ import { DEFAULT_PORT, LOCAL_HOST, TRACE_DIRECTORY } from "./defaults.ts";
 import type { NodeSettings } from "./node-settings.ts";
 import { checkPorts, readAutoJoin, readHost, readJoinOptions, readPeers, readUrl } from "./options/checks.ts";
 import { checkPath } from "./options/paths.ts";
+import { checkPeerRoutes } from "./options/peer-routes.ts";
 import { ownAddresses } from "./options/self.ts";
 import type { TlsSettings } from "./tls/settings.ts";
 
@@ -38,7 +39,7 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly clientPort?: number | undefined;
   /**
    * The host name or address to listen on. The default, 127.0.0.1, avoids exposing the node to the network by accident. If
-   * nodes run on other machines, use an address such as 0.0.0.0 and set a secret.
+   * nodes run on other machines, use an address such as 0.0.0.0, and set a secret and a token.
    */
   readonly host?: string | undefined;
   /**
@@ -90,7 +91,10 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly secret?: string | (() => string) | undefined;
   /** If set, `port` and `clientPort` serve HTTPS, and RPCs to peers use HTTPS too (docs/operating/security.md). */
   readonly tls?: TlsSettings | undefined;
-  /** The token that clients must present, including on your custom routes. */
+  /**
+   * The token that clients must present, including on your custom routes. In a cluster of several nodes, it needs `secret`,
+   * `tls.caFile` or `clientPort`. With a token, `log` gets no values.
+   */
   readonly token?: string | (() => string) | undefined;
   /**
    * Additional origins whose pages may send requests to this node, such as `["https://tools.example"]`. Pages served by the
@@ -170,11 +174,12 @@ export function readStartNodeOptions(
   const self = { id, host, port, advertise, interfaces: ownAddresses(), hasTls: tls !== undefined };
   const { join: joined, replace, learner } = options;
   const peers = options.peers?.length === 0 ? undefined : options.peers;
-  return {
+  const settings: NodeSettings = {
     id,
     port,
     clientPort,
     host,
+    isProtected: options.host === undefined && token === undefined,
     peers: readPeers({ peers, join: joined }, self, "peers", "join"),
     joins: readJoinOptions({ id, join: joined, replace, learner }, ""),
     autoJoin: readAutoJoin({ peers, autoJoin: options.autoJoin }, self, "autoJoin", "peers"),
@@ -193,6 +198,11 @@ export function readStartNodeOptions(
     allowOrigins: readOrigins("allowOrigins", options.allowOrigins ?? []),
     hostNames: readHostNames("hostNames", options.hostNames ?? []),
   };
+  checkPeerRoutes(
+    { ...settings, tls: tls && { hasCa: tls.caFile !== undefined, isOptional: tls.optional === true } },
+    settings.peers.length > 0,
+  );
+  return settings;
 }
 
 /** Validates the TLS options. An unknown option is rejected, because a misspelt `caFile` would leave the Raft routes open. */

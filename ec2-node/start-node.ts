@@ -82,7 +82,12 @@ export class HostedNode<Machine extends StateMachine> extends EmbeddedNode<Machi
 export async function startNode<Machine extends StateMachine = KeyValueStore>(
   options: StartNodeOptions<Machine>,
 ): Promise<HostedNode<Machine>> {
-  const settings = readStartNodeOptions(options);
+  let settings: NodeSettings;
+  try {
+    settings = readStartNodeOptions(options);
+  } catch (error) {
+    throw namingOptions(error);
+  }
   // The cast is safe: `Machine` defaults to `KeyValueStore` exactly when no state machine is given.
   const stateMachine =
     options.stateMachine ?? (new KeyValueStore(NODE_STORE_LIMITS) as StateMachine as Machine);
@@ -93,6 +98,7 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
       id: settings.id,
       format: "text",
       verbose: false,
+      omitsValues: settings.token !== null,
       wallTime: systemClock.wallTime,
       write: log,
     });
@@ -150,12 +156,22 @@ function aloneText({ id, dataDirectory }: NodeSettings): string {
   );
 }
 
+const OPTION_NAMES: Readonly<Record<string, string>> = {
+  "--id": "id",
+  "--host": "host",
+  "--port": "port",
+  "--client-port": "clientPort",
+  "--data-dir": "dataDir",
+  "--secret-file": "secret",
+  "--tls-ca": "tls.caFile",
+  "--tls-optional": "tls.optional",
+};
+
 /** Rewrites the flags of `raft-lite node` in a startup error as the matching options of `startNode`. */
 function namingOptions(error: unknown): unknown {
   if (!(error instanceof RaftLiteError)) return error;
-  const message = error.message.replace(
-    /(?<=[ (])--(port|client-port|data-dir|host|id)\b/g,
-    (_, flag: string) => `the ${flag.replace(/-(.)/, (_, letter: string) => letter.toUpperCase())} option`,
+  const message = error.message.replace(/(?<=[ (])--[a-z-]+/g, (flag) =>
+    flag in OPTION_NAMES ? `the ${OPTION_NAMES[flag]} option` : flag,
   );
   if (error.stack !== undefined) error.stack = error.stack.replace(error.message, () => message);
   error.message = message;

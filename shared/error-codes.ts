@@ -54,6 +54,7 @@ type ListedCode =
   | "tls-required"
   | "unauthorized"
   | "forbidden"
+  | "protected"
   | "cross-site"
   | "raft-routes-closed"
   | "certificate-refused"

@@ -10,10 +10,10 @@ const READ_EVERY_MS = 1000;
 
 /** For each flag: describes the file's content in one line, without any secret. Throws `bad-credential`. */
 const DESCRIBE = {
-  "--secret-file": (what: string, text: string) =>
-    parseSecrets(what, text).length === 1 ? "one secret" : "two secrets; the first is sent to peers",
-  "--token-file": (what: string, text: string) => {
-    const names = parseTokens(what, text).map(({ name }) => name);
+  "--secret-file": (what: string, text: string, inForce: string) =>
+    parseSecrets(what, text, inForce).length === 1 ? "one secret" : "two secrets; the first is sent to peers",
+  "--token-file": (what: string, text: string, inForce: string) => {
+    const names = parseTokens(what, text, inForce).map(({ name }) => name);
     return names.includes("") ? plural(names.length, "unnamed token") : `tokens ${names.join(", ")}`;
   },
 };
@@ -27,9 +27,9 @@ export function readCredentials(flag: CredentialFlag, file: string): string {
   return text;
 }
 
-function readValidText(flag: CredentialFlag, file: string): string {
+function readValidText(flag: CredentialFlag, file: string, inForce = ""): string {
   const text = readCredentialFile(flag, file);
-  DESCRIBE[flag](`${flag} ${file}`, text);
+  DESCRIBE[flag](`${flag} ${file}`, text, inForce);
   return text;
 }
 
@@ -52,13 +52,13 @@ export function followCredentials(
   let lastError = "";
   const reread = (): void => {
     try {
-      const text = readValidText(flag, file);
+      const text = readValidText(flag, file, inForce);
       if (flag === "--token-file") checkSuccessor(inForce, text);
       // Apply new content only after two identical reads, because a half-written line could grant the wrong permissions.
       if (text === readLast && (text !== inForce || lastError !== "")) {
         inForce = text;
         lastError = "";
-        notify(`Reloaded ${file}: ${DESCRIBE[flag](flag, text)}`);
+        notify(`Reloaded ${file}: ${DESCRIBE[flag](flag, text, text)}`);
         credentialWarnings(`${flag} ${file}`, text).forEach(warn);
       }
       readLast = text;
@@ -68,7 +68,7 @@ export function followCredentials(
       lastError = errorLine(error);
     }
   };
-  if (/\s/.test(first)) notify(`Read ${file}: ${DESCRIBE[flag](flag, first)}`);
+  if (/\s/.test(first)) notify(`Read ${file}: ${DESCRIBE[flag](flag, first, first)}`);
   setInterval(reread, READ_EVERY_MS).unref();
   return { text: () => inForce, reread };
 }

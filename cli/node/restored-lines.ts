@@ -41,6 +41,11 @@ function restoredLines(command: Command, node: ProcessSettings, joiners: readonl
       `Then on ${joiner.machine}${isLoopback(joiner.machine) ? "" : whereItRuns()}, with an empty directory:`,
       line(changesFor(joiner, command, node)),
     ]),
+    ...(node.isProtected && node.secret === null && joiners.some(({ machine }) => !isLoopback(machine))
+      ? [
+          "To admit nodes from other machines, add the same --secret-file to every line, or add --host 0.0.0.0.",
+        ]
+      : []),
   ];
 }
 

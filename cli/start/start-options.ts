@@ -10,7 +10,8 @@ import { readTrace } from "../node/process-settings.ts";
 
 /** The flags of `start` as typed. */
 export interface StartFlags
-  extends Pick<NodeFlags, "port" | "host" | "allowOrigin" | "hostName" | "labTiming" | "trace" | "verbose"> {
+  extends Pick<NodeFlags, "port" | "allowOrigin" | "hostName" | "labTiming" | "trace" | "verbose"> {
+  readonly host: string;
   readonly nodes: string;
   readonly dataDir: string;
 }

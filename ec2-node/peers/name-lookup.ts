@@ -53,14 +53,24 @@ export class NameLookup {
       else if (options.all) done(null, [...addresses]);
       else done(null, first.address, first.family);
     };
-    const name = getOrAdd(this.#names, text, (): CachedName => {
-      return { text, addresses: [], error: null, freshUntil: 0, isPending: false, asked: [] };
-    });
-    if (!name.isPending && this.#now() >= name.freshUntil) this.#begin(name);
+    const name = this.#refreshed(text);
     if (name.addresses.length === 0 && name.isPending) name.asked.push(answer);
     // The callback is deferred, because a socket expects it only after `connect` has returned.
     else queueMicrotask(() => answer(name.error, name.addresses));
   };
+
+  /** Returns the addresses that were found last, without waiting. If they are old, a lookup begins in the background. */
+  knownAddresses(text: string): readonly LookupAddress[] {
+    return this.#refreshed(text).addresses;
+  }
+
+  #refreshed(text: string): CachedName {
+    const name = getOrAdd(this.#names, text, (): CachedName => {
+      return { text, addresses: [], error: null, freshUntil: 0, isPending: false, asked: [] };
+    });
+    if (!name.isPending && this.#now() >= name.freshUntil) this.#begin(name);
+    return name;
+  }
 
   /** Whether an RPC to `host` fails, or waits, because no address of that name is known. */
   isUnresolved(host: string): boolean {

@@ -114,6 +114,11 @@ export class TlsListener {
     this.#arrivals.clear();
   }
 
+  /** Whether the caller has presented a certificate from the cluster's CA. */
+  hasPeerCertificate(socket: Socket): boolean {
+    return this.#proven.has(socket);
+  }
+
   mayBePeer(socket: Socket): boolean {
     if (!(socket instanceof TLSSocket)) return this.#tls.isOptional;
     return this.#tls.identity.pem.ca === undefined || this.#proven.has(socket);

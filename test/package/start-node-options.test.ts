@@ -74,6 +74,7 @@ describe("other options", () => {
       electionPriority: "normal",
       secret: null,
       token: null,
+      isProtected: true,
       allowOrigins: [],
       hostNames: [],
       joins: null,

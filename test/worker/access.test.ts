@@ -98,13 +98,13 @@ describe("a secret", () => {
       .mockImplementation(async () => new Response("", { status: 503 }));
     const settings = {
       RAFT_NODES: "calling=do,C=https://c.example",
-      RAFT_SECRET: `s3cret\n${"next".repeat(8)}`,
+      RAFT_SECRET: `${"last".repeat(8)}\n${"next".repeat(8)}`,
       RAFT_CHAOS: "1",
     };
     await nodeUnder("calling", settings, async (ask) => {
       await (await ask("/status")).text();
       const [, init] = await until("an RPC", () => fetching.mock.calls[0]);
-      expect(init).toMatchObject({ headers: bearer("s3cret"), redirect: "manual" });
+      expect(init).toMatchObject({ headers: bearer("last".repeat(8)), redirect: "manual" });
     });
   });
 });

@@ -47,6 +47,7 @@ export function readAnswer({ status, body, text: raw = "" }: JsonReply): Command
   // Do not search a non-JSON error page for "committed", because the page may quote the program's source code.
   const claim = claimIn(body ?? (status < 300 ? raw : ""));
   if (claim !== null) return read("acknowledged", `the body says "${claim}"`);
+  if (fields.code === "protected") return read("failed", messageText("", String(fields.detail), 500));
   if (status >= 300) return read("failed", `the status is ${status}`);
   const words = [body, fields.status, fields.result, fields.message, fields.msg]
     .filter((one) => typeof one === "string")

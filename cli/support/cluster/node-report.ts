@@ -83,9 +83,9 @@ export async function reportOf(url: string, token: string | null, timeoutMs: num
     const { code } = fieldsOf(reply.body);
     if (code === "no-group") return { url, status: null, reason: "empty", isEmptyGroup: true };
     if (code === "stopped") return { url, status: null, reason: "stopped" };
-    if (code === "forbidden" || code === "bad-group-name") {
+    if (code === "forbidden" || code === "protected" || code === "bad-group-name") {
       const reason = printable(String(fieldsOf(reply.body).detail));
-      return { url, status: null, reason, ...(code === "forbidden" && { isDenied: true }) };
+      return { url, status: null, reason, ...(code !== "bad-group-name" && { isDenied: true }) };
     }
     const status = reply.status === 200 ? readStatus(reply.body) : null;
     if (status === null) return { url, status: null, reason: `not a Raft Lite node (HTTP ${reply.status})` };

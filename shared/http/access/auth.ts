@@ -2,6 +2,7 @@ import type { HandlerOptions } from "../handler-options.ts";
 import { httpError } from "../http-error.ts";
 import type { HttpRequest } from "../request.ts";
 import { Access, FULL_ACCESS } from "./access.ts";
+import type { CredentialText } from "./credentials.ts";
 import { followed, followedSecrets, parseTokens } from "./credentials.ts";
 
 /**
@@ -38,8 +39,8 @@ export function guards(options: AuthOptions): Guards {
   const tokens =
     token === undefined
       ? null
-      : followed(token, (text) =>
-          parseTokens("token", text).map((one) => ({
+      : followed(token, (text, inForce) =>
+          parseTokens("token", text, inForce).map((one) => ({
             secret: one.secret,
             access: new Access(one, options.onForbidden),
           })),
@@ -53,6 +54,15 @@ export function guards(options: AuthOptions): Guards {
         ? closed(NOT_WITHOUT_SECRET)
         : guard(ofNodes, bearer, "the cluster's secret", SECRET_HINT),
     client: guard(tokens === null ? [] : [tokens, ...ofNodes], consulToken, "a token"),
+  };
+}
+
+/** Returns a test of whether a request carries the cluster's secret, in any of the forms that client routes accept. */
+export function secretTest(secret: CredentialText): (request: HttpRequest) => boolean {
+  const secrets = followedSecrets(secret, (all) => all);
+  return (request) => {
+    const shown = URL.canParse(request.url) ? consulToken(request) : undefined;
+    return shown !== undefined && secrets().filter((one) => equalInConstantTime(shown, one)).length > 0;
   };
 }
 

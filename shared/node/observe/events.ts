@@ -14,6 +14,8 @@ export type NodeTrace =
       readonly type: "started";
       readonly port: number | null;
       readonly clientPort?: number;
+      /** Who is served. Absent if the node listens only on loopback, or on no port. */
+      readonly serves?: Served;
       readonly stored?: { readonly term: Term; readonly leader: NodeId | null };
     }
   /**
@@ -135,6 +137,9 @@ export type NodeEvent = {
   readonly now: number;
   readonly trace: RaftTrace | NodeTrace;
 };
+
+/** Whom a node serves: only its own machine and its peers, clients with a token, or everyone. */
+export type Served = "peers" | "tokens" | "everyone";
 
 /** A stage in a node's processing of a client command. */
 export type EntryStep = "appended" | "committed" | "applied";

@@ -5,6 +5,7 @@ import { EntryRate } from "./entry-rate.ts";
 import type { AwaitedPeer, EntryStep, NodeEvent } from "./events.ts";
 import { LateWakes } from "./late-wakes.ts";
 import { isDetail, logText, shorten } from "./log-text.ts";
+import { EntryEvent } from "./node-reporter.ts";
 import { RefusalFilter } from "./refusal-filter.ts";
 
 export interface LogLinesOptions {
@@ -15,6 +16,8 @@ export interface LogLinesOptions {
   readonly verbose: boolean;
   /** @internal Omits the lines about commands, unless `verbose` is set. */
   readonly omitsCommands?: boolean;
+  /** @internal Omits the values and arguments of commands, unless `verbose` is set. */
+  readonly omitsValues?: boolean;
   /** Returns the timestamp for JSON lines, in milliseconds since the epoch. */
   readonly wallTime: () => number;
   /** Writes one line, which has no trailing newline. Must not throw. */
@@ -55,8 +58,10 @@ export class LogLines {
     if (this.#omitsCommands && "ordinal" in trace) return;
     if ("ordinal" in trace) this.#note(STEPS[trace.type], trace.ordinal, "leader" in trace && trace.leader);
     if (trace.type === "stopped") this.poll(now, true);
-    if (this.#options.verbose || this.#admit(event))
-      this.#write(logText(this.#options.id, trace), () => fieldsOf(trace));
+    const { id, verbose, omitsValues } = this.#options;
+    if (!verbose && !this.#admit(event)) return;
+    const shown = omitsValues && !verbose && trace instanceof EntryEvent ? trace.withoutValues() : trace;
+    this.#write(logText(id, shown), () => fieldsOf(shown));
   }
 
   #admit({ now, trace }: NodeEvent): boolean {

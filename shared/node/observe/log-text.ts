@@ -26,6 +26,12 @@ export function isDetail(trace: LoggedTrace): boolean {
   return trace.type === "vote-received" ? trace.preVote : DETAILS.has(trace.type);
 }
 
+const SERVED = {
+  peers: "protected: serves only this machine and its peers",
+  tokens: "serves clients that have a token",
+  everyone: "serves everyone who can reach it",
+} as const;
+
 /** Log lines truncate commands to this length, because a command may be a megabyte long. */
 const MAX_COMMAND_LENGTH = 1000;
 
@@ -49,7 +55,7 @@ function rawText(id: string, trace: LoggedTrace): string {
   const leader = `[Leader ${id}]`;
   switch (trace.type) {
     case "started":
-      return `${node} Started${portsText(trace)}${storedText(trace)}`;
+      return `${node} Started${portsText(trace)}${trace.serves ? ` (${SERVED[trace.serves]})` : ""}${storedText(trace)}`;
     case "resumed": {
       const state = `term ${trace.term}, ${plural(trace.entries, "entry", "entries")}`;
       // The JSON field `advice` keeps its released spelling.

@@ -1,6 +1,7 @@
 import type { NodeId, RaftTrace, Term } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { isListed } from "../../storage/entry.ts";
+import { plural } from "../../text/plural.ts";
 import type { Clock } from "../ports.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { EntryCounter, EntryStep, NodeEventSink, NodeTrace } from "./events.ts";
@@ -112,7 +113,7 @@ export class NodeReporter {
 }
 
 /** An event about one command. The command's text is built lazily, because under load hardly any of these texts is read. */
-abstract class EntryEvent {
+export abstract class EntryEvent {
   readonly ordinal: number;
   readonly #entry: LogEntry;
   readonly #stateMachine: StateMachine;
@@ -132,6 +133,13 @@ abstract class EntryEvent {
   get summary(): string | null {
     const { schema, bytes } = this.#entry.data;
     return this.#stateMachine.describeForLog?.(schema, bytes) ?? null;
+  }
+
+  /** Returns a copy of the event whose `cmd` shows no value. A state machine's own `describe` may show anything. */
+  withoutValues<Event>(this: Event & EntryEvent): Event {
+    const { schema, bytes } = this.#entry.data;
+    const cmd = this.#stateMachine.describeWithoutValues?.(schema, bytes);
+    return { ...this, cmd: cmd ?? `SCHEMA ${schema} (${plural(bytes.length, "byte")})` };
   }
 }
 

@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
+import { plural } from "../../text/plural.ts";
 import { fieldsOf, parseJson } from "../../util/json.ts";
 import { stateFromText, stateToText } from "../../util/state-text.ts";
 import type { ValueCopy } from "../../util/value-copy.ts";
@@ -23,6 +24,12 @@ const MAX_TYPED_TEXT_DEPTH = 2 * MAX_ARGUMENT_DEPTH + 1;
 export function partsOf(text: string): [name: string, argument: string] {
   const [, name = "", argument = ""] = /^\s*(\S*)\s*(.*)$/s.exec(text) ?? [];
   return [name, argument];
+}
+
+/** Replaces the argument in a command's text with its size, as in `book (12 bytes)`. */
+export function withoutArgument(text: string): string {
+  const [name, argument] = partsOf(text);
+  return argument === "" ? name : `${name} (${plural(new TextEncoder().encode(argument).length, "byte")})`;
 }
 
 /** Copies the argument of the command or read `name`. Throws `bad-argument`. */

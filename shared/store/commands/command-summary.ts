@@ -1,7 +1,9 @@
 import { RaftLiteError } from "../../errors.ts";
 import { isQueueKey, LOCK_KEYS, QUEUE_KEYS, RECEIPT_KEYS } from "../../protocol/own-keys.ts";
+import { plural } from "../../text/plural.ts";
 import { OPERATIONS_SCHEMA } from "./operations.ts";
 import { peekOperations } from "./placed-operations.ts";
+import { parseCommand } from "./text-commands.ts";
 import type { TransactionStep, Verb } from "./transaction.ts";
 import { decodeTransaction, isRead, TRANSACTION_SCHEMA } from "./transaction.ts";
 
@@ -15,6 +17,18 @@ export function commandSummary(schema: number, bytes: Uint8Array): string | null
     if (schema !== OPERATIONS_SCHEMA) return null;
     const { count, first } = peekOperations(bytes);
     return count > 1 ? `BATCH ${first.key} (${count} operations)` : null;
+  } catch (error) {
+    if (error instanceof RaftLiteError) return null;
+    throw error;
+  }
+}
+
+/** Describes a text command by its verb and key, and the size of its new value. Returns null if it is malformed. */
+export function textWithoutValues(bytes: Uint8Array): string | null {
+  try {
+    const command = parseCommand(new TextDecoder().decode(bytes));
+    const size = "value" in command ? ` (${plural(command.value.length, "byte")})` : "";
+    return `${command.verb} ${command.key}${size}`;
   } catch (error) {
     if (error instanceof RaftLiteError) return null;
     throw error;

@@ -30,6 +30,7 @@ test("the flags used in the student lab assignment are enough to configure a nod
     port: 8000,
     clientPort: null,
     host: "0.0.0.0",
+    isProtected: true,
     peers: [
       { id: null, address: "http://172.31.20.250:8001" },
       { id: null, address: "http://172.31.16.147:8002" },

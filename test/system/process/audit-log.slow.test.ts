@@ -216,16 +216,23 @@ test("a replayed idempotency key is not logged as a second change, even after a 
 const MANUAL = "docs/operating/security.md";
 const LOGROTATE = findTool("logrotate");
 
-test.skipIf(findTool("jq") === null)("the manual's search continues after a torn line", ({ sandbox }) => {
-  const line = blocksOf(MANUAL, "json").find((block) => block.includes("delete-prefix"))!;
-  const torn = line.slice(0, 60);
-  writeFileSync(join(sandbox.directory, "A.log"), `${line}${torn}\n${line}${torn}`);
-  writeFileSync(join(sandbox.directory, "B.log"), line + line.replace("app/", "other/"));
-  const search = blocksOf(MANUAL, "sh").find((block) => block.includes("--arg k"))!;
-  expect(execFileSync("sh", ["-c", search], { cwd: sandbox.directory, encoding: "utf8" })).toBe(
-    line.repeat(3),
-  );
-});
+test.skipIf(findTool("jq") === null)(
+  "the manual's search continues after a torn line, and skips a value that looks like a record",
+  ({ sandbox }) => {
+    const line = blocksOf(MANUAL, "json").find((block) => block.includes("delete-prefix"))!;
+    const torn = line.slice(0, 60);
+    writeFileSync(join(sandbox.directory, "A.log"), `${line}${torn}\n${line}${torn}`);
+    writeFileSync(join(sandbox.directory, "B.log"), line + line.replace("app/", "other/"));
+    writeFileSync(
+      join(sandbox.directory, "C.log"),
+      `[Node C] Apply → SET x=${line}{"time":"","event":"stopped"}\n`,
+    );
+    const search = blocksOf(MANUAL, "sh").find((block) => block.includes("--arg k"))!;
+    expect(execFileSync("sh", ["-c", search], { cwd: sandbox.directory, encoding: "utf8" })).toBe(
+      line.repeat(3),
+    );
+  },
+);
 
 test.skipIf(LOGROTATE === null)("the manual's logrotate stanza loses no line", async ({ sandbox }) => {
   const { node, client, path } = await audited(sandbox);

@@ -35,7 +35,7 @@ test
     const terminal = sandbox.run("script", "script", ["-qec", `${PINNED_NODE} ${words}`, "/dev/null"], {
       cwd: CHECKOUT,
     });
-    await terminal.line(/^ *\d+\.\d{3} s {2}\[Node A\] Started on port \d+\r?$/);
+    await terminal.line(/^ *\d+\.\d{3} s {2}\[Node A\] Started on port \d+ \(protected: .*\)\r?$/);
     const waiting = `Waiting for a majority: a peer at http://127.0.0.1:${absent} refuses connections`;
     const line = await terminal.line(new RegExp(`^ *\\d+\\.\\d{3} s {2}\\[Node A\\] ${waiting}\\r?$`));
     expect(Number.parseFloat(line)).toBeGreaterThan(5);

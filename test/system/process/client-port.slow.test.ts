@@ -59,7 +59,7 @@ test("the client port serves all client routes and no peer routes", async ({ san
   for (const { node, clients } of [first, ...others]) {
     const port = clients.split(":")[2];
     expect(node.lines).toContain(
-      `[Node ${node.id}] Started on port ${node.port}, for clients on port ${port}`,
+      `[Node ${node.id}] Started on port ${node.port}, for clients on port ${port} (protected: serves only this machine and its peers)`,
     );
     expect((await call(`${clients}/v1/kv/x?raw`)).text).toBe("5");
     expect((await call(`${clients}/v1/kv/y`, { method: "PUT", body: node.id })).text).toBe("true");

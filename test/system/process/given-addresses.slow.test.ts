@@ -31,7 +31,12 @@ beforeAll(async () => {
   const ports = await sandbox.ports(2);
   const nodes = ["A", "B"].map((id, at) => {
     const words = ["--peers", `http://127.0.0.1:${ports[1 - at]}`, "--token-file", tokenFile];
-    return sandbox.node({ id, port: ports[at]!, words, env: { RAFT_CHAOS: "1" } });
+    return sandbox.node({
+      id,
+      port: ports[at]!,
+      words,
+      env: { RAFT_CHAOS: "1", RAFT_SECRET: "of-the-nodes" },
+    });
   });
   for (const node of nodes) node.start();
   const client = createClient({ nodes: nodes.map(({ url }) => url), token: TOKEN });

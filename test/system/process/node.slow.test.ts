@@ -94,25 +94,25 @@ describe("a node's process", () => {
   });
 
   test.each([
-    ["a token alone", ["token"], 1],
-    ["a token and a secret", ["token", "secret"], 0],
-    ["a secret alone", ["secret"], 0],
-  ])("a node with %s warns of any routes that stay unprotected", async (_what, files, warnings) => {
-    const flags = files.flatMap((name) => {
-      const file = join(directory, `${name}-file`);
-      writeFileSync(file, "a-word\n");
-      return [`--${name}-file`, file];
-    });
-    const node = runNode(0, ...flags);
+    [[], "Apply → SET pin (7 bytes)"],
+    [["--log", "json"], '"cmd":"SET pin (7 bytes)"'],
+    [["--verbose"], "Apply → SET pin=hunter2"],
+  ])("a node with a token and the flags %j logs %s", async (flags, line) => {
+    const file = join(directory, "token-file");
+    writeFileSync(file, "a-word\n");
+    const node = runNode(0, "--token-file", file, ...flags);
     await says(node, "Became Leader");
+    const port = /Started on port (\d+)/.exec(node.stdout())?.[1];
+    await fetch(`http://127.0.0.1:${port}/command`, {
+      method: "POST",
+      headers: { authorization: "Bearer a-word" },
+      body: '{"cmd":"SET pin=hunter2"}',
+    });
+    await says(node, line);
     node.child.kill("SIGTERM");
     expect(await node.ended).toBe(0);
-    expect(
-      node
-        .stderr()
-        .match(/^warning: a token alone does not secure the cluster.* --secret-file to all nodes$/gm) ?? [],
-    ).toHaveLength(warnings);
-    expect(node.stderr()).not.toContain("a-word");
+    expect(node.stdout().includes("hunter2")).toBe(flags.includes("--verbose"));
+    expect(node.stdout() + node.stderr()).not.toContain("a-word");
   });
 
   test("a node keeps running when its stdout is closed", async () => {

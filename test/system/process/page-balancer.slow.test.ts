@@ -34,7 +34,8 @@ describe.skipIf(CHROMIUM === null)("the page behind a load balancer", () => {
     sandbox,
   }) => {
     writeFileSync(join(sandbox.directory, "token"), "sesame");
-    const cluster = await sandbox.cluster("ABC", ["--token-file", "token"]);
+    writeFileSync(join(sandbox.directory, "secret"), "of-the-nodes");
+    const cluster = await sandbox.cluster("ABC", ["--token-file", "token", "--secret-file", "secret"]);
     cluster.start();
     const urls = cluster.nodes.map(({ url }) => url);
     for (const url of urls)

@@ -217,7 +217,8 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     sandbox,
   }) => {
     writeFileSync(join(sandbox.directory, "token"), "sesame");
-    const cluster = await sandbox.cluster("AB", ["--token-file", "token"]);
+    writeFileSync(join(sandbox.directory, "secret"), "of-the-nodes");
+    const cluster = await sandbox.cluster("AB", ["--token-file", "token", "--secret-file", "secret"]);
     cluster.start();
     const browser = await openBrowser(sandbox);
     await cluster.node("A").started();

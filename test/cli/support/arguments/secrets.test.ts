@@ -6,8 +6,7 @@ import { followCredentials, readCredentials } from "../../../../cli/node/credent
 import { readToken } from "../../../../cli/support/arguments/secrets.ts";
 import { HttpTransport } from "../../../../ec2-node/peers/transport.ts";
 import { guards } from "../../../../shared/http/access/auth.ts";
-import { credentialWarnings } from "../../../../shared/http/access/credential-warnings.ts";
-import { followed, parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
+import { parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
 
 let directory: string;
 beforeAll(() => {
@@ -73,8 +72,6 @@ describe.each<[string, (file: string) => unknown]>([
     [`${SECRET};;\r\n`, /semicolon/],
     [`${SECRET},${OTHER}\n`, /comma/],
     [`admin;${SECRET}\n`, /semicolon/],
-    [`admin,${SECRET},all\n`, /comma/],
-    [`"shop";"${SECRET}";"write:shop/"\r\n`, /semicolon/],
     [`RAFT_TOKEN=${SECRET}\n`, /name of a variable/],
   ])("the credential %j, which looks like a mistake, is used unchanged, with a warning", (content, cause) => {
     expect(String(readFile(saved(content))).trim()).toBe(content.trim());
@@ -98,6 +95,19 @@ describe.each<[string, (file: string) => unknown]>([
   );
 });
 
+describe.each(["--token-file", "--secret-file"] as const)("bare secrets in %s", (flag) => {
+  test.each<[string, RegExp]>([
+    [`admin,${SECRET},all\n`, /looks like a table/],
+    [`"shop";"${SECRET}";"write:shop/"\r\n`, /looks like a table/],
+    [`${OTHER}\nshop|${SECRET}|read:shop/\n`, /looks like a table/],
+    [`admin:${SECRET}:all\n`, /looks like a table/],
+    [`admin\n${SECRET}\n`, /line 1 .* fewer than 25/],
+    [`${SECRET}\r\nadmin: \r\n`, /line 2 .* fewer than 25/],
+  ])("%j is refused", (content, cause) => {
+    expectRefused(() => readCredentials(flag, saved(content)), cause);
+  });
+});
+
 describe("a list of tokens", () => {
   const readList = (content: string | Uint8Array) =>
     parseTokens("list", readCredentials("--token-file", saved(content)));
@@ -116,9 +126,6 @@ describe("a list of tokens", () => {
   });
 
   test.each<[string, object[], RegExp]>([
-    [`admin|${SECRET}|all\n`, [{ secret: `admin|${SECRET}|all` }], /with spaces, not commas/],
-    [`admin:${SECRET}:all\n`, [{ secret: `admin:${SECRET}:all` }], /with spaces, not commas/],
-    [`token\r\n${SECRET}\r\n`, [{ secret: "token" }, { secret: SECRET }], /heading/],
     [`admin "${SECRET}" all\n`, [{ secret: `"${SECRET}"` }], /line 1 .* quotes around/],
     [`admin ${SECRET}; all # \0\n`, [{ secret: `${SECRET};` }], /line 1 .* semicolon/],
     [`shop ${SECRET} write:a/;read:b/\n`, [{ write: ["a/;read:b/"] }], /field 3 .* semicolon/],
@@ -127,20 +134,6 @@ describe("a list of tokens", () => {
     expect(readList(content)).toMatchObject(tokens);
     expectWarned(cause);
   });
-
-  test.each<[string, string[], RegExp]>([
-    [`admin:\n${SECRET}\n`, [SECRET], /line 1 .* is a heading/],
-    [`${SECRET}\r\nadmin: \r\n`, [SECRET], /line 2 .* is a heading/],
-    [`admin\n${SECRET}\n`, ["admin", SECRET], /line 1 .* is short, but counts/],
-  ])(
-    "in the token file %j, a heading grants nothing, and any short line draws a warning",
-    (content, secrets, cause) => {
-      expect(readList(content)).toMatchObject(secrets.map((secret) => ({ secret })));
-      expectWarned(cause);
-      expect(credentialWarnings("file", content).join()).not.toContain("admin");
-      expect(parseSecrets("secret", content)).toHaveLength(2);
-    },
-  );
 
   test.each(["admin:\n", `PRODUCTION_CLUSTER_TOKEN:\n${SECRET}`])(
     "the token file %j counts whole, with a warning",
@@ -155,30 +148,31 @@ describe("a list of tokens", () => {
     },
   );
 
-  test("a heading does not become the token when its secret is removed", () => {
-    let text = `admin:\n${SECRET}\n`;
-    const tokens = followed(
-      () => text,
-      (content) => parseTokens("token", content),
-    );
-    text = "admin:\n\n";
-    expect(tokens()).toMatchObject([{ secret: SECRET }]);
+  test("a short word of a list does not count as a secret that is in force", () => {
+    expectRefused(() => parseTokens("token", `admin\n${OTHER}`, `admin ${SECRET} all`), /fewer than 25/);
   });
 
-  test("a rotation of the nodes' secret can be undone if the old secret ends with a colon", () => {
-    const both = `${SECRET}\nswordfish:`;
-    const file = saved(both);
-    const { text, reread } = followCredentials("--secret-file", file, both, () => undefined);
-    const { raft } = guards({ secret: text });
+  test("a short secret can be rotated away, and the rotation undone", () => {
+    const file = saved("swordfish");
+    const { text, reread } = followCredentials("--secret-file", file, "swordfish", () => undefined);
     const transport = new HttpTransport({ secret: text });
-    writeFileSync(file, "swordfish:\n");
-    reread();
-    reread();
-    expect(transport.credentials).toEqual({ authorization: "Bearer swordfish:" });
-    const headers = { authorization: `Bearer ${SECRET}` };
-    expect(() => raft(new Request("http://node/", { headers }))).toThrow(
-      "invalid credentials: this route requires the cluster's secret",
-    );
+    const sentAfter = (content: string) => {
+      writeFileSync(file, content);
+      reread();
+      reread();
+      return transport.credentials;
+    };
+    const bearer = (secret: string) => ({ authorization: `Bearer ${secret}` });
+    expect(sentAfter(`label\n${SECRET}`)).toEqual(bearer("swordfish"));
+    expect(sentAfter(`swordfish\n${SECRET}`)).toEqual(bearer("swordfish"));
+    expect(sentAfter(`${SECRET}\nswordfish`)).toEqual(bearer(SECRET));
+    // A node that restarts after a full disk creates its guards again.
+    const { raft } = guards({ secret: text });
+    const request = new Request("http://node/", { headers: bearer(SECRET) });
+    expect(raft(request).rights.hasAll).toBe(true);
+    expect(sentAfter(`swordfish\n${SECRET}`)).toEqual(bearer("swordfish"));
+    expect(sentAfter("swordfish\n")).toEqual(bearer("swordfish"));
+    expect(() => raft(request)).toThrow("invalid credentials: this route requires the cluster's secret");
   });
 
   test("a token file that looks like a mistake causes only one warning, even if it is reloaded", () => {
@@ -193,7 +187,7 @@ describe("a list of tokens", () => {
 
 test("whitespace around secrets and tokens is trimmed", () => {
   const next = "n".repeat(25);
-  expect(parseSecrets("secret", `swordfish \r\n${next} \r\n`)).toEqual(["swordfish", next]);
+  expect(parseSecrets("secret", `swordfish \r\n${next} \r\n`, "swordfish")).toEqual(["swordfish", next]);
   expect(parseTokens("token", ` ${next}\t`)).toMatchObject([{ secret: next, hasAll: true }]);
 });
 

@@ -269,7 +269,7 @@ test("a token file may contain comments, tabs, `*` wildcards and any line ending
   const text = `# who\r\n\r\n  app\t${secretOf("app")}  write:app/* read:a%20b # why\r`;
   expect(parseTokens("file", text)).toMatchObject([{ name: "app", read: ["app/", "a b"], write: ["app/"] }]);
   expect(parseTokens("file", "#one")).toMatchObject([{ secret: "#one", hasAll: true }]);
-  expect(parseSecrets("file", `old\r\n${secretOf("new")}\r\n`)).toEqual(["old", secretOf("new")]);
+  expect(parseSecrets("file", `old\r\n${secretOf("new")}\r\n`, "old")).toEqual(["old", secretOf("new")]);
 });
 
 test.each([
