@@ -57,10 +57,12 @@ describe.skipIf(process.platform === "win32")("files that change under a running
   });
 
   const ADVICE = /was deleted .* Take a backup of it before a restart.*GET \/v1\/backup\?stale/;
+  /** Waits for the node's own deletion. Its /health may also mention that of a peer. */
   const unhealthy = (url: string) =>
-    until("/health reports the deletion", async () =>
-      ADVICE.test(await (await fetch(`${url}/health`)).text()),
-    );
+    until("/health reports the deletion", async () => {
+      const { node, reason } = (await (await fetch(`${url}/health`)).json()) as Record<string, string>;
+      return reason?.startsWith(`node ${node} is excluded`) && ADVICE.test(reason);
+    });
 
   test("a single node refuses writes, and its backup restores", { tags: "long" }, async ({ sandbox }) => {
     const lines: string[] = [];
