@@ -1,14 +1,11 @@
-/** Match the names that any route or client method uses for write conditions, in any letter case. */
+/** Match the names that routes use for write conditions, in any letter case. */
 const COMPARE = /^[\W_]*(?:cas|(?:modify[-_]?)?index)[\W_]*$/i;
 const OTHERS = /^[\W_]*(?:acquire|release|session)[\W_]*$/i;
-const ATOMIC = /^[\W_]*atomic[\W_]*$/i;
 
-/** A place where a write may have guards (conditions such as `cas`): a query, a JSON object, or the options of a call. */
+/** A place where a write may have guards (conditions such as `cas`): a query or a JSON object. */
 export interface GuardPlace {
   /** The names of the supported write conditions, in their exact spelling. */
   readonly reads: readonly string[];
-  /** The write has several operations, which are not atomic by themselves. */
-  readonly isBatch?: boolean;
   /** Advice on the correct syntax, appended to the error message. */
   readonly advice: string;
 }
@@ -19,7 +16,7 @@ export interface GuardPlace {
  */
 export function strayGuard(
   fields: Readonly<Record<string, unknown>>,
-  { reads, isBatch = false, advice }: GuardPlace,
+  { reads, advice }: GuardPlace,
 ): { readonly name: string; readonly message: string } | null {
   for (const name in fields) {
     const value = fields[name];
@@ -29,7 +26,7 @@ export function strayGuard(
     // whole row back.
     const isStray = COMPARE.test(name)
       ? !reads.some((read) => COMPARE.test(read) && fields[read] === value)
-      : OTHERS.test(name) || (isBatch && ATOMIC.test(name));
+      : OTHERS.test(name);
     if (isStray)
       return {
         name,

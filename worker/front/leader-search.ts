@@ -1,4 +1,4 @@
-import { clientCallOf } from "../../shared/http/call.ts";
+import { callInTimeout } from "../../shared/http/call.ts";
 import { parametersOf } from "../../shared/http/parameters.ts";
 import { timeoutWithCall } from "../../shared/protocol/call-id.ts";
 import { LEADER_LOOKUP_MS } from "../config/defaults.ts";
@@ -52,7 +52,7 @@ export class LeaderSearch {
 }
 
 function withTimeLeft(request: Request, leftMs: number): Request {
-  const call = clientCallOf(parametersOf(request.url));
+  const call = callInTimeout(parametersOf(request.url));
   const timeout = call === undefined ? String(leftMs) : timeoutWithCall(leftMs, call);
   return new Request(withParameters(request.url, { timeout }), request);
 }

@@ -1,8 +1,9 @@
 import { SILENCE_MS, silenceMsOf } from "../../shared/groups/defaults.ts";
-import { clientCallOf } from "../../shared/http/call.ts";
+import { callInHeader, callInTimeout } from "../../shared/http/call.ts";
 import { isReadOnly } from "../../shared/http/consul/transaction-steps.ts";
 import { CLIENT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import { parametersOf, timeoutMs } from "../../shared/http/parameters.ts";
+import { timeoutWithCall } from "../../shared/protocol/call-id.ts";
 import { OBJECT_PATH, POLL_MS } from "../../shared/protocol/object-calls.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { drain, drainingHost } from "../http/drain.ts";
@@ -32,7 +33,7 @@ function isIdempotent(request: Request): boolean {
   if (isRead(request)) return BUILT_IN_READS.test(pathname);
   return (
     isObjectWatch(request) ||
-    (KEYED_WRITES.test(pathname) && clientCallOf(parametersOf(request.url)) !== undefined)
+    (KEYED_WRITES.test(pathname) && callInTimeout(parametersOf(request.url)) !== undefined)
   );
 }
 
@@ -86,7 +87,8 @@ export function dueMsOf(request: Request): number {
  * may be: a custom route has no limit.
  */
 export async function repeatable(request: Request): Promise<(() => Request) | null> {
-  const { method, headers, url, signal } = request;
+  const { method, headers, signal } = request;
+  const url = withKeyInTimeout(request);
   let body: BodyInit | null = null;
   if (isRead(request)) {
     // Discard the body of a GET or HEAD request, because it has no meaning and fetch does not allow one.
@@ -94,10 +96,26 @@ export async function repeatable(request: Request): Promise<(() => Request) | nu
   } else if (request.body !== null) {
     // Inside the Worker, the client library's requests have no length. They all have a timeout.
     const { pathname, searchParams } = new URL(url);
-    const isOfClient = isIdempotent(request) || (READS_IN_BODY.test(pathname) && searchParams.has("timeout"));
+    const isOfClient =
+      url !== request.url ||
+      isIdempotent(request) ||
+      (READS_IN_BODY.test(pathname) && searchParams.has("timeout"));
     const length = Number(headers.get("content-length") ?? (isOfClient ? 0 : Number.NaN));
     if (!(length <= CLIENT_BODY_LIMIT_BYTES)) return null;
     body = (await drainingHost.readBody(request, CLIENT_BODY_LIMIT_BYTES)) as BodyInit;
   }
   return () => new Request(url, { method, headers, body, signal, redirect: "manual" });
+}
+
+/**
+ * Returns the request's URL, with the key of an `Idempotency-Key` header copied into `?timeout`. A hedge is safe only in that
+ * form, because a node of release 0.12 ignores the header.
+ */
+function withKeyInTimeout(request: Request): string {
+  const { url, headers } = request;
+  const call = isRead(request) ? undefined : callInHeader(headers);
+  if (call === undefined || !KEYED_WRITES.test(new URL(url).pathname)) return url;
+  const parameters = parametersOf(url);
+  if (callInTimeout(parameters) !== undefined) return url;
+  return withParameters(url, { timeout: timeoutWithCall(timeoutMs({ parameters }), call) });
 }

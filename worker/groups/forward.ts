@@ -1,7 +1,7 @@
 import type { MemberAttempt } from "../../shared/groups/attempts.ts";
 import { unansweredError } from "../../shared/groups/attempts.ts";
 import { repeatAfterReload } from "../../shared/groups/reload.ts";
-import { clientCallOf } from "../../shared/http/call.ts";
+import { callInHeader, callInTimeout } from "../../shared/http/call.ts";
 import { retryStatusOf } from "../../shared/http/consul/retry-status.ts";
 import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "../../shared/http/limits.ts";
 import { parametersOf, timeoutMs as timeoutOf } from "../../shared/http/parameters.ts";
@@ -43,7 +43,8 @@ export async function forwardToGroup(target: GroupTarget, request: Request, base
   const reply = await failover.ask({
     name,
     isWrite,
-    call: isWrite ? clientCallOf(parameters) : undefined,
+    // The member checks the header, because only it knows whether the request writes.
+    call: isWrite ? (callInTimeout(parameters) ?? callInHeader(request.headers)) : undefined,
     timeoutMs,
     waitMs: waitMs ?? 0,
     signal: request.signal,
@@ -92,7 +93,7 @@ export async function forwardToMember(
 ): Promise<Response> {
   const parameters = parametersOf(request.url);
   const timeoutMs = timeoutOf({ parameters }, GROUP_TIMEOUT_MS);
-  const call = clientCallOf(parameters);
+  const call = callInTimeout(parameters);
   const url = call === undefined ? request.url : withParameters(request.url, { timeout: `${timeoutMs}` });
   const init = await repeatable(request, base);
   const asked = withCall(new Request(url, { ...init, signal: request.signal }), call);

@@ -29,7 +29,7 @@ const REFUSAL_TEXTS: ReadonlyMap<unknown, string> = new Map([
   ],
   ["call-expired", "the call arrived after its deadline, according to the log's clock"],
   ["call-too-early", "the call's deadline is too far ahead of the log's clock"],
-  ["call-id-reused", "this call ID was already used for a different kind of command"],
+  ["call-id-reused", "this call ID was already used for a different write"],
 ]);
 
 /**

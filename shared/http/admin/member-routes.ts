@@ -1,3 +1,4 @@
+import { checkedCallOf } from "../call.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { requestOptions } from "../parameters.ts";
 import { jsonReply } from "../reply.ts";
@@ -13,6 +14,7 @@ export function removeMemberRoute(context: RouteContext): RouteHandler {
 }
 
 async function answer({ node, host, audit }: RouteContext, request: RoutedRequest, remove: string | null) {
+  if (remove !== null) checkedCallOf(request.parameters, request.headers);
   const members = node.members(remove, requestOptions(request).timeoutMs);
   if (remove !== null) audit?.(request, { op: "remove-member", member: remove }, members);
   return jsonReply(host, await members);

@@ -1,4 +1,5 @@
-import type { ReadPoint } from "../../node/api.ts";
+import type { CommandOutcome, ReadPoint, RequestOptions } from "../../node/api.ts";
+import { sentAs } from "../../node/dedup/fingerprint.ts";
 import { resultToJson } from "../../node/state-machine/result-json.ts";
 import type { GuardPlace } from "../../protocol/stray-guard.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
@@ -12,7 +13,7 @@ import { badField, bodyText, kindOf, parseObject } from "../json.ts";
 import { pacedValueReads } from "../kv/value-reads.ts";
 import { refuseStrayFields, refuseStrayParameters } from "../kv/write-guards.ts";
 import { jsonReply } from "../reply.ts";
-import { clientCommand } from "./client-command.ts";
+import { answerCommitted, clientCommand, submit } from "./client-command.ts";
 
 type CommandBody = Readonly<Record<string, unknown>>;
 
@@ -42,14 +43,20 @@ export function textCommandRoute(
   context: RouteContext,
   acceptText: (text: string) => Uint8Array,
 ): RouteHandler {
-  const prepare = async (request: RoutedRequest) => {
+  const respond = (outcome: CommandOutcome) =>
+    answer(context, { ...outcome, result: JSON.parse(resultToJson(outcome.result) ?? "null") });
+  const prepare = async (request: RoutedRequest, options: RequestOptions) => {
     const { text, body } = await readCommand(context, request, '{"cmd":"..."}');
     refuseGuards(request, body);
-    return acceptText(text);
+    // `acceptText` may add a time or a random value, so its result does not identify the write.
+    const sent = sentAs(options, TEXT_SCHEMA, text);
+    return await answerCommitted(
+      context,
+      await submit(context, request, TEXT_SCHEMA, acceptText(text), sent),
+      respond,
+    );
   };
-  return clientCommand(context, TEXT_SCHEMA, prepare, (outcome) =>
-    answer(context, { ...outcome, result: JSON.parse(resultToJson(outcome.result) ?? "null") }),
-  );
+  return clientCommand(context, TEXT_SCHEMA, prepare, respond);
 }
 
 function parseCommand(

@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { RequestOptions } from "../../node/api.ts";
+import { NO_FINGERPRINT } from "../../node/dedup/fingerprint.ts";
 import { TIME_HEADER } from "../../protocol/call-id.ts";
 import { creationCall } from "../../protocol/lock-requests.ts";
 import { hasRetryRule } from "../../protocol/retry.ts";
@@ -35,11 +36,19 @@ export async function createSession(
   { request, options, terms }: SessionCreation,
   more: object = {},
 ): Promise<Response> {
-  // The call id, if present, becomes the session id, so that a retry on any member returns the same session.
-  const id = options.call?.id ?? crypto.randomUUID();
+  // The call id, if present, determines the session id, so that a retry on any member returns the same session.
+  const seed = options.call?.id ?? crypto.randomUUID();
+  const id = isSessionId(seed) ? seed : await sessionIdOfKey(seed);
   const command = encodeSessionCommand({ type: "create", session: { id, ...terms } });
   const created = await submit(context, request, SESSION_SCHEMA, command, options);
   return await answerCommitted(context, created, () => jsonReply(context.host, { ID: id, ...more }));
+}
+
+/** Hashes a client's idempotency key, so that a restricted token cannot choose the id of another token's former session. */
+async function sessionIdOfKey(key: string): Promise<string> {
+  const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(key)), 0, 16);
+  const hex = Array.from(hash, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
 }
 
 /**
@@ -72,8 +81,10 @@ export async function createAndAcquire(
   const hasNoWaiters = node.isCaughtUpLeader === true && isSurelyEmpty(store, Queue);
   const create = encodeSessionCommand({ type: "create", session: { id: Session, ...terms } });
   const lock = hasNoWaiters ? encodeTransaction(steps) : null;
+  // A client cancels this request by destroying the session under the same call id, which must count as a retry.
+  const call = { ...creationCall({ Session, Until }), fingerprint: NO_FINGERPRINT };
   const [created, acquired] = await Promise.allSettled([
-    submit(context, request, SESSION_SCHEMA, create, { ...options, call: creationCall({ Session, Until }) }),
+    submit(context, request, SESSION_SCHEMA, create, { ...options, call }),
     lock && submit(context, request, TRANSACTION_SCHEMA, lock, { ...options, forward: false }),
   ]);
   if (created.status === "rejected") {

@@ -1,7 +1,6 @@
 import type { RaftLiteError } from "../../errors.ts";
 import { isExpireInMs, isExpiresAt, MOMENT_RANGE } from "../../protocol/expiry.ts";
 import type { Expiry } from "../../store/commands/operation-rules.ts";
-import { warn } from "../../text/warn.ts";
 import { expiryDurationMs } from "../expiry-duration.ts";
 import { httpError } from "../http-error.ts";
 import { kindOf } from "../json.ts";
@@ -53,16 +52,4 @@ function shown(value: unknown): string {
 export function badExpiry(message: string, position?: number): RaftLiteError {
   if (position === undefined) return httpError(400, "bad-expiry", message);
   return httpError(400, "bad-expiry", `operation ${position}: ${message}`, { operation: position });
-}
-
-let hasWarned = false;
-
-/**
- * Warns once a process that a put has ignored `name`. Programs written for earlier releases pass such names, so a refusal
- * would break them, and an expiry would delete their keys.
- */
-export function warnOfIgnoredExpiry(name: string): void {
-  if (hasWarned) return;
-  hasWarned = true;
-  warn(`a plain put ignores ${name}. For a key that expires, ${EXPIRY_ADVICE}`);
 }

@@ -150,7 +150,7 @@ export function callTooEarlyError(until: number, time: number): RaftLiteError {
 
 export function callIdReusedError(): RaftLiteError {
   const message =
-    "this call id was already used for another kind of command, so this command was not executed: give each write a new random id";
+    "this idempotency key was already used for a different write, so this command was not executed: give each write a new random key";
   return new RaftLiteError("call-id-reused", message, { status: 409, details: { outcome: "none" } });
 }
 

@@ -248,7 +248,13 @@ const commands = listOf<ForwardedCommand>(
       sequence: fields.count("sequence"),
       floor: fields.count("floor"),
       ...payload,
-      ...(call && { call: { id: call.name("id"), until: call.count("until") } }),
+      ...(call && {
+        call: {
+          id: call.name("id"),
+          until: call.count("until"),
+          ...(call.has("fingerprint") && { fingerprint: call.count("fingerprint") }),
+        },
+      }),
     };
   },
   ({ sequence, floor, schema, bytes }, writer) => {

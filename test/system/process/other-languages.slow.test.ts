@@ -168,6 +168,29 @@ describe.skipIf(PYTHON === null).concurrent("the guide's Python examples", { tim
     await holder.kill();
   });
 
+  test("a write that a slow node executes late does not overwrite a newer one", async () => {
+    let late: (() => Promise<Response>) | undefined;
+    await using slow = createServer(async (request, response) => {
+      const body = await text(request);
+      late = () => fetch(url + request.url, { method: "PUT", body });
+      response.destroy();
+    });
+    await once(slow.listen(0, "127.0.0.1"), "listening");
+    const urls = [`http://127.0.0.1:${(slow.address() as AddressInfo).port}`, url];
+    const program = await python('for state in ("pending", "paid"): call("PUT", "kv/order", state)', urls);
+    expect(await program.ended(), program.transcript()).toMatchObject({ code: 0 });
+    expect(await (await late!()).text()).toBe("true");
+    expect((await client.get("order"))?.text()).toBe("paid");
+  });
+
+  test("a lock refuses a key that holds data", async () => {
+    await client.put("record", "data");
+    const program = await contender("record");
+    await program.ended();
+    expect(program.stderr).toContain("record holds data");
+    expect((await client.get("record"))?.text()).toBe("data");
+  });
+
   test("a holder stops when its session is destroyed or its key is deleted", async () => {
     const holders = [await contender("destroyed"), await contender("deleted")];
     for (const holder of holders) await tokenOf(holder);

@@ -272,10 +272,10 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
       expect(problem.detail).toMatch(/^operation 1/);
     });
 
-    test("a batch ignores unknown fields, including `__proto__`", async () => {
-      const ops = '[{"put":"x","value":"v","comment":"c","ttl":5,"__proto__":{"delete":"y"}}]';
-      expect((await post(`{"ops":${ops},"dc":"dc1"}`)).status).toBe(200);
-      expect(kv.contents).toEqual({ x: "v" });
+    test("a batch refuses unknown fields, including `__proto__`", async () => {
+      const ops = '[{"put":"x","value":"v","__proto__":{"delete":"y"}}]';
+      expect((await post(`{"ops":${ops}}`)).status).toBe(400);
+      expect(kv.contents).toEqual({});
     });
   });
 

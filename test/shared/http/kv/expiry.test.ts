@@ -1,4 +1,4 @@
-import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { Caller } from "../consul/support.ts";
 import { FACES } from "../support.ts";
 import type { Row } from "./support.ts";
@@ -131,7 +131,7 @@ describe("expiring keys at a follower", () => {
       moments(((await caller.txn(...steps)).body as { Results: { KV: Row }[] }).Results.map(({ KV }) => KV));
     const wanted = [IN_2100, IN_2100, undefined, IN_2100];
     expect(await results(...reads)).toEqual(wanted);
-    for (const path of ["key?key=k/a", "list?folder=k/a", "keys?search=k/a"])
+    for (const path of ["key?key=k/a", "list?folder=k/a"])
       expect((await caller.get(`observe/${path}`)).body).toMatchObject([{ expiresAt: IN_2100 }]);
     expect(await results(...reads, { Verb: "set", Key: "k/a", Value: "MQ==" })).toEqual([
       ...wanted,
@@ -157,16 +157,14 @@ test.each<[string, string, string]>([
   ["POST", "", '{"ops":[{"put":"a","value":"1","expireInMs":5000}]}'],
   ["POST", "", '{"ops":[{"put":"a","value":"1","ttlMs":5000}]}'],
   ["POST", "", `{"ops":[{"put":"a","value":"1","expiresAt":${IN_2100}}]}`],
-])("%s %s %s stores the key for good, and warns once a process", async (method, path, body) => {
-  vi.resetModules();
-  const { FACES: fresh } = await import("../support.ts");
-  const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
-  onTestFinished(() => warn.mockRestore());
-  for (const [, face] of fresh) {
+])("%s %s %s is refused, and names the right form", async (method, path, body) => {
+  for (const [, face] of FACES) {
     const kv = await Kv.open(face);
     onTestFinished(() => kv.close());
-    expect((await kv.call(method, path, body)).status).toBe(200);
-    expect((await kv.get("/a")).body[0]).not.toHaveProperty("ExpiresAt");
+    expect(await kv.call(method, path, body)).toMatchObject({
+      status: 400,
+      body: { detail: expect.stringContaining("?expire-in=5m") },
+    });
+    expect((await kv.get("/a")).status).toBe(404);
   }
-  expect(warn.mock.calls).toEqual([[expect.stringMatching(/\?expire-in=5m.*putExpiring/)]]);
 });

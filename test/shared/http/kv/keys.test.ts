@@ -96,7 +96,8 @@ describe.each(FACES)("keys in paths over %s", (_name, open) => {
     "the malformed path %s gets 400",
     async (encoded) => {
       for (const method of ["GET", "PUT", "DELETE"]) {
-        const reply = await kv.call(method, `/${encoded}?recurse`, method === "PUT" ? "v" : null);
+        const isPut = method === "PUT";
+        const reply = await kv.call(method, `/${encoded}${isPut ? "" : "?recurse"}`, isPut ? "v" : null);
         expect(reply, method).toMatchObject({ status: 400, body: { code: "bad-path" } });
       }
       expect(kv.contents).toEqual({});

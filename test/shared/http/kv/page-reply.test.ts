@@ -70,7 +70,7 @@ describe.each(FACES)("pages over %s", (_name, open) => {
   test.each([
     ["/p/1?", "page-size=0&page-after=z&page-reverse"],
     ["/p/?keys&recurse&", "page-size=0&page-after=z&page-reverse"],
-    ["/p/?recurse&", "limit=1&page-after=z&page-reverse"],
+    ["/p/?recurse&", "page-after=z&page-reverse"],
   ])("%s ignores %s", async (path, ignored) => {
     expect(await kv.get(path + ignored)).toMatchObject({ status: 200, text: (await kv.get(path)).text });
   });

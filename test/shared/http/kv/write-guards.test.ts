@@ -47,16 +47,13 @@ describe.each(FACES)("write conditions over %s", (_name, open) => {
   ])("%s %s %j is rejected, because its condition would be ignored", async (method, path, content) => {
     const { status, text, log } = await send(method, path, content);
     expect([status, log]).toEqual([400, []]);
-    expect(text).toContain("is not a supported condition here");
+    expect(text).toMatch(
+      path.startsWith("/command") ? /is not a supported condition here/ : /unknown (parameter|field) .*cas/,
+    );
   });
 
   test.each<[string, string, string | object]>([
-    ["PUT", "/v1/kv/a?dc=dc1&Cascade=1&atomic", "new"],
-    [
-      "POST",
-      "/v1/kv",
-      { note: 1, Atomic: false, ops: [{ ...put, cas: 0, ModifyIndex: 0, Session: null, indexes: 2 }] },
-    ],
+    ["POST", "/command?Cascade=1&atomic", { cmd: SET, note: 1, Session: null, indexes: 2 }],
     ["POST", "/command?index=3", { cmd: "GET a", cas: 0 }],
   ])("%s %s %j is accepted, because no condition would be ignored", async (method, path, content) => {
     expect((await send(method, path, content)).status).toBe(200);

@@ -103,7 +103,7 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       expect(problem).toMatchObject({ status: 400, code: "bad-parameter", parameter });
     });
 
-    test.each(["", "/", "?recurse", "/?cas=0"])("PUT /v1/kv%s gets 400 missing-key", async (path) => {
+    test.each(["", "/", "?flags=1", "/?cas=0"])("PUT /v1/kv%s gets 400 missing-key", async (path) => {
       expect(await refused("PUT", path, "v")).toMatchObject({ status: 400, code: "missing-key" });
     });
 

@@ -16,7 +16,13 @@ export function checkRead(read: Read, reply: Reply, isHead: boolean, ledger: Led
   const isAbsent = found.length === 0 && !(read.form === "keys" && read.key === "");
   demand(reply.status === (isAbsent ? 404 : 200), () => `status ${reply.status} for ${found.length} rows`);
   if (isHead) return index;
-  if (isAbsent) demandEqual(problemOf(reply).code, "key-not-found", "code");
+  if (isAbsent && read.form === "raw")
+    demandEqual(
+      [reply.bytes.length, reply.headers.get("raft-code")],
+      [0, "key-not-found"],
+      "length and code",
+    );
+  else if (isAbsent) demandEqual(problemOf(reply).code, "key-not-found", "code");
   else if (read.form === "raw") checkRaw(reply, found[0]!);
   else if (read.form === "keys") demandEqual(jsonOf(reply), keysOf(found, read), "keys");
   else demandEqual(jsonOf(reply), found.map(shown), "rows");

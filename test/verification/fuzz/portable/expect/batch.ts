@@ -4,11 +4,13 @@ import { own, readObject } from "./body.ts";
 import type { Circumstances, Expectation, Fault } from "./expectation.ts";
 import { fault } from "./expectation.ts";
 import { EXPIRING_LIMIT_BYTES, expireInMs, expiresAtMs } from "./expiry.ts";
-import { hasStrayGuard } from "./guards.ts";
 import { CLIENT_LIMIT_BYTES, keyTooLarge, lineOf } from "./kv.ts";
 import { forwardFaults, Query, sizeFaults } from "./query.ts";
 
 const MAX_OPERATIONS = 4096;
+const OPERATION_FIELDS = "put putExpiring delete value base64 cas flags recurse expireIn expiresAt".split(
+  " ",
+);
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
 
 const encoder = new TextEncoder();
@@ -18,7 +20,7 @@ type Fields = Readonly<Record<string, unknown>>;
 /** POST /v1/kv. */
 export function expectBatch(request: SentRequest, at: Circumstances): Expectation {
   const query = new Query(request);
-  query.checkGuards([], true);
+  query.checkWrite(request, []);
   query.expireInMs(false);
   const timeoutMs = query.timeoutMs();
   const outside = [
@@ -39,7 +41,7 @@ function readBatch(body: Fields): { atomic: boolean; operations: Operation[]; fa
   const faults: Fault[] = [];
   const atomic = Object.hasOwn(body, "atomic") ? body.atomic : false;
   if (typeof atomic !== "boolean") faults.push(fault(400, "bad-field"));
-  if (hasStrayGuard(body, "atomic", true)) faults.push(fault(400, "bad-field"));
+  if (hasOthers(body, ["ops", "atomic", "expireIn"])) faults.push(fault(400, "bad-field"));
   if ((own(body, "expireIn") ?? null) !== null) faults.push(fault(400, "bad-expiry"));
   const ops = own(body, "ops");
   if (!Array.isArray(ops))
@@ -53,6 +55,10 @@ function readBatch(body: Fields): { atomic: boolean; operations: Operation[]; fa
     faults.push(...reader.faults.map((one) => ({ ...one, operation: position })));
   }
   return { atomic: atomic === true, operations, faults };
+}
+
+function hasOthers(fields: Fields, known: readonly string[]): boolean {
+  return Object.keys(fields).some((name) => !known.includes(name));
 }
 
 /** Parses one operation of a batch, and collects all its faults. */
@@ -72,9 +78,9 @@ class OperationReader {
       this.#wrong("bad-field");
       return null;
     }
-    if (hasStrayGuard(this.#fields, "cas", true)) this.#wrong("bad-field");
+    if (hasOthers(this.#fields, OPERATION_FIELDS)) this.#wrong("bad-field");
     if (verb === "putExpiring") return this.#putExpiring();
-    if ((this.#fields.expireIn ?? null) !== null) this.#wrong("bad-expiry");
+    if ((this.#fields.expireIn ?? this.#fields.expiresAt ?? null) !== null) this.#wrong("bad-expiry");
     return verb === "put" ? this.#put(verb) : this.#delete();
   }
 

@@ -3,7 +3,7 @@ import type { SentRequest } from "../request.ts";
 import { own, readObject } from "./body.ts";
 import type { Circumstances, CommandRead, CommandWrite, Expectation, Fault } from "./expectation.ts";
 import { fault } from "./expectation.ts";
-import { hasStrayGuard } from "./guards.ts";
+import { hasGuard } from "./guards.ts";
 import { CLIENT_LIMIT_BYTES, keyTooLarge } from "./kv.ts";
 import { forwardFaults, Query, sizeFaults } from "./query.ts";
 
@@ -28,9 +28,9 @@ export function expectCommand(request: SentRequest, at: Circumstances): Expectat
   }
   const read = readCommand(cmd, timeoutMs);
   if ("expectation" in read && read.expectation.type === "write") {
-    query.checkGuards([]);
+    query.checkGuards();
     outside.push(...query.faults);
-    if (hasStrayGuard(body.fields, null, false)) outside.push(fault(400, "bad-field"));
+    if (hasGuard(body.fields)) outside.push(fault(400, "bad-field"));
   }
   const all = [...outside, ...("faults" in read ? read.faults : [])];
   if (all.length > 0 || "faults" in read) return { type: "refused", faults: all };

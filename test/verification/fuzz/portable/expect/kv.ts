@@ -25,7 +25,8 @@ function expectRead(request: SentRequest, query: Query, encodedKey: string, at: 
   const [raw, recurse, keys] = [query.flag("raw"), query.flag("recurse"), query.flag("keys")];
   const [isStale, isConsistent] = [query.flag("stale"), query.flag("consistent")];
   const separator = query.text("separator") ?? "";
-  if (raw && (recurse || keys)) query.wrong();
+  query.checkScope(request);
+  if ((raw || query.has("limit")) && (recurse || keys)) query.wrong();
   if (isStale && isConsistent) query.wrong();
   const index = query.text("index");
   if (index !== null && !/^[0-9]{1,20}$/.test(index)) query.wrong();
@@ -51,7 +52,7 @@ function expectRead(request: SentRequest, query: Query, encodedKey: string, at: 
 }
 
 function expectPut(request: SentRequest, query: Query, encodedKey: string, at: Circumstances): Expectation {
-  query.checkGuards(["cas", "acquire", "release"]);
+  query.checkWrite(request, ["cas", "flags", "acquire", "release"]);
   const [cas, flags] = [query.number("cas"), query.number("flags") ?? 0];
   const inMs = query.expireInMs(true);
   const value = request.body ?? new Uint8Array();
@@ -77,7 +78,7 @@ function expectDelete(
   encodedKey: string,
   at: Circumstances,
 ): Expectation {
-  query.checkGuards(["cas"]);
+  query.checkWrite(request, ["cas", "recurse"]);
   query.expireInMs(false);
   const [recurse, cas] = [query.flag("recurse"), query.number("cas")];
   if (recurse && cas !== null) query.wrong();

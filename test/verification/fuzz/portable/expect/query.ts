@@ -4,6 +4,9 @@ import { fault } from "./expectation.ts";
 import { expireInMs } from "./expiry.ts";
 import { isGuard } from "./guards.ts";
 
+/** The generated parameters that no write to /v1/kv refuses as unknown. A misplaced `expire-in` is a fault of its own. */
+const OF_EVERY_WRITE = ["timeout", "token", "dc", "ns", "wait", "stale", "consistent", "expire-in"];
+
 /** Parses a request's query parameters, and collects the faults of those that are read. */
 export class Query {
   readonly faults: Fault[] = [];
@@ -22,11 +25,36 @@ export class Query {
     if (!decodes(this.#text)) this.faults.push(fault(400, "bad-query"));
   }
 
-  /** Records a fault if a write has a guard parameter that its route does not support. `reads` lists the supported guards. */
-  checkGuards(reads: readonly string[], isBatch = false): void {
-    const allowed = this.#parameters.has("wait") ? [...reads, "index"] : reads;
-    if ([...this.#parameters.keys()].some((name) => !allowed.includes(name) && isGuard(name, isBatch)))
-      this.wrong();
+  /** The names of the parameters. With `wait`, `index` belongs to a blocking read, and a write ignores it. */
+  get #names(): string[] {
+    return [...this.#parameters.keys()].filter((name) => name !== "index" || !this.#parameters.has("wait"));
+  }
+
+  /** Records a fault if a command has a guard parameter. */
+  checkGuards(): void {
+    if (this.#names.some(isGuard)) this.wrong();
+  }
+
+  /** Records the faults of a write to /v1/kv whose route reads the parameters `own`. */
+  checkWrite(request: SentRequest, own: readonly string[]): void {
+    this.checkScope(request);
+    if (this.#names.some((name) => !own.includes(name) && !OF_EVERY_WRITE.includes(name))) this.wrong();
+    if (["if-match", "if-none-match"].some((name) => headerOf(request, name) !== null))
+      this.faults.push(fault(400, "bad-header"));
+  }
+
+  /** Records a fault if a key route is asked for another datacenter or namespace. */
+  checkScope(request: SentRequest): void {
+    const namesOther = (name: string, only: string) =>
+      this.#parameters.getAll(name).some((given) => given !== "" && given !== only);
+    if (namesOther("dc", "dc1")) this.faults.push(fault(500, "unknown-datacenter"));
+    if (namesOther("ns", "default")) this.wrong();
+    if ((headerOf(request, "x-consul-namespace") || "default") !== "default")
+      this.faults.push(fault(400, "bad-header"));
+  }
+
+  has(name: string): boolean {
+    return this.#parameters.has(name);
   }
 
   text(name: string): string | null {

@@ -44,8 +44,10 @@ const timeout: Parameter = {
   good: ["5s", "60s", "2000", "5000ms", "60000", "1", "3ms"],
   bad: ["0", "61s", "60001", "5m", "-1", "abc", "", "1.5s", "1000000000", "5%20s", "%zz"],
 };
-/** A parameter that no route uses. */
-const unknown: Parameter = { name: "dc", good: ["dc1", "%22", "ö", ""], bad: ["x"] };
+/** A parameter that no route uses. Writes to /v1/kv and lists refuse it. */
+const unknown: Parameter = { name: "limit", good: ["1", "%22", "ö", ""], bad: ["x"] };
+const datacenter: Parameter = { name: "dc", good: ["dc1", ""], bad: ["x", "%22", "ö"] };
+const namespace: Parameter = { name: "ns", good: ["default", ""], bad: ["x", "*"] };
 
 /** A guard parameter with a spelling or on a route that no write accepts. */
 const stray = (name: string): Parameter => ({ name, good: ["0", "1", ""], bad: [] });
@@ -66,6 +68,7 @@ export const READ: readonly Parameter[] = [
   { name: "separator", good: ["/", "%2F", "b", "", "ö", "%F0%9F%98%80", "//"], bad: ["%", "%ff", "%zz"] },
   timeout,
   unknown,
+  datacenter,
 ];
 export const BLOCKING: readonly Parameter[] = [
   {
@@ -87,22 +90,22 @@ export const PUT: readonly Parameter[] = [
     bad: [...NUMBERS.filter((text) => !/^\d+$/.test(text)), String(2n ** 64n)],
   },
   timeout,
-  unknown,
+  datacenter,
   stray("CAS"),
   expireIn,
-  // A parameter of reads, which a write ignores.
-  { name: "raw", good: ["", "yes"], bad: [] },
+  // Consul's clients send this parameter of reads with writes too.
+  { name: "stale", good: ["", "yes"], bad: [] },
 ];
 export const DELETE: readonly Parameter[] = [
   cas,
   flag("recurse"),
   timeout,
-  unknown,
+  namespace,
   stray("Index"),
   expireIn,
 ];
 export const COMMAND: readonly Parameter[] = [timeout, unknown, stray("cas")];
-export const BATCH: readonly Parameter[] = [...COMMAND, expireIn];
+export const BATCH: readonly Parameter[] = [...COMMAND, datacenter, expireIn];
 export const STATUS: readonly Parameter[] = [
   {
     name: "log",

@@ -195,6 +195,15 @@ function headers({ secret, token, raw }: StepOptions): fc.Arbitrary<Headers> {
         .constantFrom("never", "Never", "NEVER ", "always", "")
         .map((text): Headers => [["raft-forward", text]]),
     },
+    {
+      weight: 1,
+      arbitrary: fc.constantFrom<Headers>(
+        [["if-match", '"1"']],
+        [["If-None-Match", "*"]],
+        [["x-consul-namespace", "default"]],
+        [["x-consul-namespace", "x"]],
+      ),
+    },
   );
   const framing = fc.constantFrom<Headers>(
     [["content-length", "0"]],

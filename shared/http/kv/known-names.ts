@@ -1,0 +1,63 @@
+import { SENT_KEY } from "../../protocol/key-target.ts";
+import { checkScope, SCOPE_PARAMETERS } from "../consul/scope.ts";
+import type { RoutedRequest } from "../context.ts";
+import { httpError } from "../http-error.ts";
+import { badParameter } from "../parameters.ts";
+import { badExpiry, EXPIRY_ADVICE } from "./expiry.ts";
+
+/** The parameters that a write to /v1/kv accepts. Any other may ask for a condition, an expiry or a preview, so it is refused. */
+
+const OF_EVERY_WRITE: ReadonlySet<string> = new Set([
+  "timeout",
+  "token",
+  SENT_KEY,
+  ...SCOPE_PARAMETERS,
+  // Consul's clients add these options of their configuration to every request. They mean nothing to a write there either.
+  ...["consistent", "stale", "max_stale", "leader", "cached", "wait", "pretty"],
+  ...["relay-factor", "near", "node-meta", "filter", "wan"],
+]);
+
+export interface WriteForm {
+  /** The route's own parameters. */
+  readonly names: readonly string[];
+  /** Names the right forms in a refusal. */
+  readonly advice: string;
+}
+
+export const PUT: WriteForm = {
+  names: ["cas", "flags", "expire-in", "acquire", "release"],
+  advice:
+    "a put accepts ?cas=INDEX (0 if the key must not exist), ?expire-in=5m, ?flags=N, ?acquire=SESSION, " +
+    "?release=SESSION and ?timeout=5s",
+};
+
+export const DELETE: WriteForm = {
+  names: ["cas", "recurse"],
+  advice:
+    "a delete accepts ?cas=INDEX, ?recurse and ?timeout=5s; " +
+    "use /v1/txn to check a session, and PUT with ?expire-in=5m to delete a key later",
+};
+
+export const BATCH: WriteForm = {
+  names: [],
+  advice: `a batch accepts ?timeout=5s, "atomic" next to "ops", and "cas" inside an operation; for an expiry, ${EXPIRY_ADVICE}`,
+};
+
+/** Throws for a parameter or a conditional header that the write would ignore, and as `checkScope` does. */
+export function checkWrite(request: RoutedRequest, { names, advice }: WriteForm): void {
+  const { parameters, headers } = request;
+  // A shortcut: most writes have no parameter, or only the client library's timeout.
+  if (headers.isOrdinary && parameters.size === Number(parameters.has("timeout"))) return;
+  checkScope(request);
+  for (const header of ["If-Match", "If-None-Match"])
+    if (headers.get(header) !== null)
+      throw httpError(400, "bad-header", `the ${header} header is not supported: ${advice}`);
+  for (const name of parameters.keys()) {
+    if (names.includes(name) || OF_EVERY_WRITE.has(name)) continue;
+    // With `wait`, `index` is an option of a blocking read. Alone, it is probably meant as a condition.
+    if (name === "index" && parameters.has("wait")) continue;
+    if (name === "expire-in") throw badExpiry(`?expire-in is not allowed in this request: ${EXPIRY_ADVICE}`);
+    const shown = name.slice(0, 40);
+    throw badParameter(shown, `unknown parameter ${JSON.stringify(shown)}: ${advice}`);
+  }
+}

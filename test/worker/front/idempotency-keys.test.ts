@@ -1,0 +1,56 @@
+import { expect, it } from "vitest";
+import { repeatable } from "../../../worker/front/resending.ts";
+import { ask, leaderOf, ORIGIN } from "../support/cluster.ts";
+import { problemOf, Stage } from "../support/stage.ts";
+
+const newKey = () => ({
+  "idempotency-key": `${crypto.randomUUID().replaceAll("-", "")}-${Date.now() + 60_000}`,
+});
+
+async function expectKeyed(send: typeof ask, bases: readonly string[]): Promise<void> {
+  const [ofPut, ofSession] = [newKey(), newKey()];
+  const sessions = new Set<string>();
+  for (const base of bases) {
+    const put = (body: string, headers: Record<string, string>) =>
+      send(`${base}/v1/kv/keyed?cas=0`, { method: "PUT", body, headers });
+    expect((await put("1", ofPut)).text).toBe("true");
+    expect(problemOf(await put("2", ofPut))).toBe("409 call-id-reused");
+    for (const headers of [{ "idempotency-key": crypto.randomUUID() }, { "if-match": "1" }])
+      expect(problemOf(await put("2", headers))).toBe("400 bad-header");
+    expect(problemOf(await send(`${base}/v1/kv/keyed?dc=staging`))).toBe("500 unknown-datacenter");
+    expect(await send(`${base}/v1/kv/missing?raw`)).toMatchObject({ status: 404, text: "" });
+    sessions.add((await send(`${base}/v1/session/create`, { method: "PUT", headers: ofSession })).text);
+  }
+  expect([...sessions]).toEqual([expect.stringContaining('{"ID":')]);
+}
+
+it("the front and each node take a key in the Idempotency-Key header", async () => {
+  await leaderOf();
+  await expectKeyed(ask, ["", "/A", "/B", ""]);
+});
+
+it("a group and its members take a key in the Idempotency-Key header", async () => {
+  const stage = new Stage();
+  await expectKeyed((path, init) => stage.ask(path, init), ["/g/room", "/g/room/B", "/g/room"]);
+});
+
+it("a group's deletion takes a key in the Idempotency-Key header", async () => {
+  const stage = new Stage();
+  const remove = (headers: Record<string, string>) => stage.ask("/g/room", { method: "DELETE", headers });
+  const key = newKey();
+  await remove(key);
+  await stage.put("key", "1");
+  expect((await remove(key)).status).toBe(200);
+  expect(problemOf(await remove({ "idempotency-key": "1" }))).toBe("400 bad-header");
+  expect(await stage.get("key")).toBe("1");
+});
+
+it("the front repeats a write with its key in ?timeout, and leaves a program's own route alone", async () => {
+  const headers = { ...newKey(), "content-length": "1" };
+  const urlOf = async (path: string) =>
+    (await repeatable(new Request(ORIGIN + path, { method: "PUT", body: "1", headers })))!().url;
+  expect(await urlOf("/v1/kv/a?timeout=2s")).toBe(
+    `${ORIGIN}/v1/kv/a?timeout=2000-call-${headers["idempotency-key"]}`,
+  );
+  expect(await urlOf("/own")).toBe(`${ORIGIN}/own`);
+});
