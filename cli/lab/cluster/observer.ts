@@ -339,6 +339,13 @@ function statusExchange(to: string, atMs: number, reply: JsonReply | string): Ex
 function statusIn(reply: JsonReply | string): Status | NoStatus {
   if (typeof reply === "string") return { problem: reply, isAbsent: false };
   const { status, body } = reply;
+  const { code, detail } = fieldsOf(body);
+  if (code === "protected")
+    return {
+      problem: messageText(`HTTP ${status}`, String(detail), 500),
+      isAbsent: false,
+      isHttpError: true,
+    };
   if (status !== 200)
     return { problem: `HTTP ${status}`, isAbsent: status < 500 || status === 501, isHttpError: true };
   const shown = () => shortened(JSON.stringify(body) ?? "a non-JSON response", 120);

@@ -78,7 +78,7 @@ export class ProcessNode extends TestNode {
   }
 
   async started(): Promise<void> {
-    await this.process.line(`[Node ${this.id}] Started on port ${this.port}`);
+    await this.process.line(new RegExp(`^\\[Node ${this.id}\\] Started on port ${this.port}( \\(|$)`));
   }
 
   override kill(): Promise<void> {

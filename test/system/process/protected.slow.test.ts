@@ -119,8 +119,8 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
     for (const node of both) await node.kill();
     startBoth(`,${listed}:8003 --election-priority low`);
     const joiner = d.raftLite(`node --id D --port 8003 --join ${URLS[0]}`);
-    await joiner.line("Joined the cluster as a voter");
-    await joiner.line("Became Leader");
+    await joiner.line(/Joined the cluster as a voter/);
+    await joiner.line(/Became Leader/);
     await writes(d, URLS[1], "SET x=3");
     newC.raftLite(`${lineOfC} --election-priority low`);
     await shows(d, `http://${moved}:8002`, "SET x=3");
@@ -132,7 +132,7 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
     const [a, b, other] = await machinesAt(sandbox, [A, B, OTHER]);
     const file = join(sandbox.directory, "secret");
     writeFileSync(file, SECRET);
-    await a.raftLite("node --id A --client-port 9000 --secret-file secret").line("Became Leader");
+    await a.raftLite("node --id A --client-port 9000 --secret-file secret").line(/Became Leader/);
     const get = (port: number, ...flags: string[]) => other.curl(`http://${A}:${port}/status`, ...flags);
     const bearer = ["-H", `authorization: Bearer ${SECRET}`];
     for (const port of [8000, 9000]) {
@@ -143,7 +143,7 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
     expect((await other.curl(`${URLS[0]}/raft`, "-m", "1", ...UPGRADE, ...bearer)).status).toBe(101);
     await b
       .raftLite(`node --id B --join ${URLS[0]} --secret-file secret`)
-      .line("Joined the cluster as a voter");
+      .line(/Joined the cluster as a voter/);
     expect((await b.curl(`http://${A}:9000/status`)).status).toBe(200);
     writeFileSync(file, `another-${SECRET}`);
     await expect.poll(() => get(8000, ...bearer), POLLING).toMatchObject(PROTECTED);
@@ -154,7 +154,7 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
     await a.raftLite(`certs tls --hosts ${A}`).ended();
     await a
       .raftLite("node --id A --tls-cert tls/node.pem --tls-key tls/node-key.pem --tls-ca tls/ca.pem")
-      .line("Became Leader");
+      .line(/Became Leader/);
     const get = (...flags: string[]) =>
       other.curl(`https://${A}:8000/status`, "--cacert", "tls/ca.pem", ...flags);
     expect(await get()).toMatchObject(PROTECTED);
@@ -164,11 +164,11 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
   test("is open with --host, and asks for a token with --token-file", async ({ sandbox }) => {
     const [a, other] = await machinesAt(sandbox, [A, OTHER]);
     writeFileSync(join(sandbox.directory, "token"), SECRET);
-    await a.raftLite("node --id A --host 0.0.0.0").line("8000 (serves everyone who can reach it)");
+    await a.raftLite("node --id A --host 0.0.0.0").line(/8000 \(serves everyone who can reach it\)/);
     await a
       .raftLite("node --id B --port 8001 --token-file token")
-      .line("8001 (serves clients that have a token)");
-    await a.raftLite("node --id C --port 8002", { RAFT_HOST: "0.0.0.0" }).line("8002 (serves everyone");
+      .line(/8001 \(serves clients that have a token\)/);
+    await a.raftLite("node --id C --port 8002", { RAFT_HOST: "0.0.0.0" }).line(/8002 \(serves everyone/);
     const get = async (port: number, ...flags: string[]) =>
       (await other.curl(`http://${A}:${port}/status`, ...flags)).status;
     const withToken = await get(8001, "-H", `authorization: Bearer ${SECRET}`);

@@ -70,7 +70,7 @@ test("if a backup is restored on all three nodes, each refuses to start and prin
   const joining = await ends(sandbox, `${usual(0)} --join 127.0.0.1:${ports[1]}`, 1);
   expect(joining.stderr).toContain("To join, start with an empty directory");
   await first!.kill();
-  await type(sandbox, `${usual(1)} --peers ${list}`).line(`[Node B] Started on port ${ports[1]}`);
+  await type(sandbox, `${usual(1)} --peers ${list}`).line(new RegExp(`Node B. Started on port ${ports[1]}`));
   await untilVoters(`http://127.0.0.1:${ports[1]}`, ["A", "B", "C"]);
 });
 
