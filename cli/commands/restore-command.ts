@@ -96,6 +96,7 @@ function linesForStore(keys: number, flags: RestoreFlags, port: number, address:
     `Restored ${keys} keys. Start the new cluster with: ${start}`,
     `Restore only this node. Then add two nodes with empty directories (${where}):`,
     ...joining,
+    "To admit nodes from other machines, add the same --secret-file to every command, or add --host 0.0.0.0.",
     ...(address.startsWith("https:")
       ? ["Add --tls-cert, --tls-key and --tls-ca to each command, unless a proxy provides the TLS."]
       : []),
