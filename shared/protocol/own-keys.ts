@@ -1,5 +1,7 @@
 /** The client library's internal keys. Nodes recognise them, so that a token that is limited to a prefix can still use them. */
 
+/** The prefix of all of them. */
+export const OWN_KEYS = ".raft-lite/";
 /** The prefix of a lock's guard key. The lock's name follows. */
 export const LOCK_KEYS = ".raft-lite/locks/";
 /** Appended to a lock's guard key to form the prefix of its queue's keys. */
@@ -9,6 +11,11 @@ export const QUEUE_KEYS = "/.queue/";
  * number follow.
  */
 export const RECEIPT_KEYS = ".raft-lite/receipts/";
+
+/** Whether a waiter holds this key. Unlike `isQueueKey`, it tells such a key from that of a lock with `/.queue/` in its name. */
+export function isWaiterKey(key: string): boolean {
+  return key.startsWith(LOCK_KEYS) && /\/\.queue\/(tail|(places|markers)\/[0-9a-f-]{36})$/.test(key);
+}
 
 export function isQueueKey(key: string): boolean {
   return key.startsWith(LOCK_KEYS) && key.includes(QUEUE_KEYS);

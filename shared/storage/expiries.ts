@@ -1,4 +1,5 @@
-import type { LogEntry, Payload } from "./entry.ts";
+import type { CommandBytes } from "./admission.ts";
+import type { LogEntry, Payload, UncountedEntry } from "./entry.ts";
 
 /**
  * The property key of a state machine's `Expiries`. The node reads it once, before `open`, so the object must never be
@@ -6,6 +7,24 @@ import type { LogEntry, Payload } from "./entry.ts";
  * forwards properties by name, and therefore cannot expire keys, stays at the automatic level.
  */
 export const EXPIRIES: unique symbol = Symbol.for("raft-lite.expiries");
+
+/** A key, or the keys under a prefix, that a read or a condition looks at. */
+export interface KeyRange {
+  readonly key: string;
+  readonly isPrefix: boolean;
+  /** Limits a prefix to one page of its list. */
+  readonly page?: {
+    readonly size: number;
+    readonly after: string | null;
+    readonly isReverse: boolean;
+  } | null;
+}
+
+/** A key that has expired, with the index of its put. */
+export interface ExpiredKey {
+  readonly key: string;
+  readonly revision: number;
+}
 
 /** A bounded command that deletes keys, each only if it is unchanged. */
 export interface DueCommand {
@@ -43,10 +62,32 @@ export interface Expiries {
    * Returns the earliest expiry time that a command would set, or null. Never throws. A member may be evicted before it has
    * applied the entry, and must still wake up at that time.
    */
-  firstIn(entry: LogEntry): number | null;
+  firstIn(entry: UncountedEntry): number | null;
   /**
    * Returns the command with each TTL replaced by an expiry time, counted from `wallTime`. Never throws, and does not
    * modify `bytes`, which may be sent to another leader later.
    */
   withMoments(schema: number, bytes: Uint8Array, wallTime: number): Uint8Array;
+
+  // ---- keys that a read or a condition must not see ----
+
+  /** Returns the keys that a command reads, or on which it has a condition. Never throws. */
+  observedBy(command: CommandBytes): readonly KeyRange[];
+  /**
+   * Yields the keys in `ranges` that expire at or before `time`, in short steps. An empty step precedes more work. Entries may
+   * be applied between steps.
+   */
+  expiredIn(ranges: readonly KeyRange[], time: number): Iterable<readonly ExpiredKey[]>;
+  /** Returns the first batch of the keys that expire at or before `time`. It may be empty, as with `due`. */
+  firstDue(time: number): readonly ExpiredKey[];
+  /** Returns the keys that an unapplied entry would put with an expiry at or before `time`. Never throws. */
+  expiredPuts(entry: UncountedEntry, time: number): readonly ExpiredKey[];
+  /** Whether the key still has this state. */
+  isStored(key: ExpiredKey): boolean;
+  /** Splits keys into batches that fit into a command or a message. */
+  inBatches(keys: readonly ExpiredKey[]): Iterable<readonly ExpiredKey[]>;
+  /** Returns the command that deletes a batch of keys, each only if it is unchanged. */
+  deletionOf(keys: readonly ExpiredKey[]): CommandBytes;
+  /** Calls `look`, whose reads skip the keys that expire at or before `time`. */
+  without<Value>(time: number, look: () => Value): Value;
 }

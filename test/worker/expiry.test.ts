@@ -45,7 +45,7 @@ it("writers of batches of long keys do not outrun the deletions", {
     }
   };
   await Promise.all([write(0), write(1)]);
-  expect((await ask(`/${leader}/v1/kv/k/5/?keys`)).status).toBe(404);
+  expect((await ask(`/${leader}/v1/kv/k/5/?keys&stale`)).status).toBe(404);
   expect((await statusOf(leader)).term).toBe(term);
   await until(
     "no key is overdue",

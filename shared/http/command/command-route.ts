@@ -30,7 +30,7 @@ export function commandRoute(context: HttpContext): RouteHandler {
     const { text, body } = await readCommand(context, request, '{"cmd":"SET x=5"}');
     const { command, bytes } = checkedCommand(request, parseCommand(request, text, body));
     if (command.verb !== "GET") return bytes;
-    const point = await node.read(options);
+    const point = await node.read({ ...options, keys: [{ key: command.key, isPrefix: false }] });
     return paced(() => {
       const found = store.get(command.key);
       return answer(context, { ...point, result: found === null ? null : showValue(found.value) });

@@ -1,16 +1,20 @@
-import { knowsLevel, LEVEL_WITH_CHANGES } from "../../raft/level.ts";
+import { knowsLevel, LEVEL_WITH_CHANGES, LEVEL_WITH_EXPIRY } from "../../raft/level.ts";
 import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
+import type { Admission, UnappliedCommand } from "../../storage/admission.ts";
 import { DELETION_SCHEMA } from "../../storage/deletion.ts";
 import type { Payload } from "../../storage/entry.ts";
 import { callOf } from "../../storage/entry.ts";
+import type { KeyRange } from "../../storage/expiries.ts";
 import type { Uses } from "../context/node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import { bugText } from "../state-machine/bug-text.ts";
 import type { CommandRunner, EntryPlace, PreparedChange } from "../state-machine/command-runner.ts";
 import { IMPORT_LABEL, IMPORT_SCHEMA } from "../state-machine/command-runner.ts";
 import { partsOf } from "../state-machine/command-text.ts";
-import { expiriesOf, knownLevelOf, runnerOf } from "../state-machine/hooks.ts";
+import { admissionOf, expiriesOf, knownLevelOf, runnerOf } from "../state-machine/hooks.ts";
+import { ExpiredDeletions } from "./expired-deletions.ts";
 import { STORAGE_FULL } from "./refusals.ts";
+import { unappliedEntries } from "./unapplied-entries.ts";
 
 type AppenderContext = Uses<
   | "applier"
@@ -48,6 +52,8 @@ export class CommandAppender {
   readonly #peers: AppenderPeers;
   readonly #runner: CommandRunner | undefined;
   readonly #knownLevel: number;
+  readonly #admission: Admission | undefined;
+  readonly #expired: ExpiredDeletions | undefined;
   /**
    * The index that must be applied before command handlers may run. A handler needs the state as of the log's end. The
    * `CommandRunner` knows the effect of the changes that it computed itself, but must wait for any other entry: one from
@@ -61,6 +67,9 @@ export class CommandAppender {
     this.#peers = peers;
     this.#runner = runnerOf(context.options.stateMachine);
     this.#knownLevel = knownLevelOf(context.options.stateMachine);
+    this.#admission = admissionOf(context.options.stateMachine);
+    const expiries = expiriesOf(context.options.stateMachine);
+    this.#expired = expiries && new ExpiredDeletions(context, expiries);
   }
 
   recordLeaderChange(): void {
@@ -68,6 +77,8 @@ export class CommandAppender {
     this.#runner?.dropPending();
     this.#barrier = raft.lastIndex;
     this.#term = raft.role === "Leader" ? raft.term : 0;
+    const message = raft.role === "Leader" ? this.#admission?.notice : null;
+    if (message) this.#context.reporter.report({ type: "notice", message });
   }
 
   /**
@@ -101,6 +112,10 @@ export class CommandAppender {
     // need the newer level.
     const level = raft.configuration?.level ?? 0;
     if (!knowsLevel(this.#knownLevel, level)) return NOT_READY;
+    if (command.origin !== null && this.#admission?.mayNeedCheck(command.schema, command.bytes)) {
+      const reason = this.#admit(this.#admission, command, level, now);
+      if (reason !== null) return { outcome: "refused", reason };
+    }
     if (runner === undefined || command.schema === DELETION_SCHEMA) return this.#log(command, awaitedBy, now);
     // Below `LEVEL_WITH_CHANGES`, log the command itself instead of its state change. The command may come from a member
     // that still runs the earlier program.
@@ -117,6 +132,37 @@ export class CommandAppender {
     const result = this.#proposeChange(change, command, awaitedBy, now);
     if (result.outcome === "appended" && change.bug !== undefined) this.#reportBug(command, change.bug);
     return result;
+  }
+
+  /** Returns why a client's command is refused. Otherwise appends the deletions of the expired keys that it would see. */
+  #admit(admission: Admission, command: Payload, level: number, now: number): string | null {
+    const reason = admission.refusalOf(command, () => this.#unapplied());
+    if (reason !== null || level < LEVEL_WITH_EXPIRY) return reason;
+    const observed = () => expiriesOf(this.#context.options.stateMachine)?.observedBy(command) ?? [];
+    const index = this.deleteExpired(observed, now);
+    return typeof index === "string" ? index : null;
+  }
+
+  *#unapplied(): Generator<UnappliedCommand, void> {
+    const { commitIndex, leadsFrom } = this.#context.raft;
+    // A new leader does not know yet which of the entries in its log an earlier leader has committed.
+    const mayBeCommitted = Math.max(commitIndex, leadsFrom - 1);
+    for (const { index, data } of unappliedEntries(this.#context))
+      yield { schema: data.schema, bytes: data.bytes, isCommitted: index <= mayBeCommitted };
+  }
+
+  /** See `ExpiredDeletions.ensure`. Call it only at the leader. */
+  deleteExpired(rangesOf: () => readonly KeyRange[], now: number): LogIndex | string {
+    const { tail, entryTime } = this.#context;
+    const append = ({ schema, bytes }: Pick<Payload, "schema" | "bytes">) => {
+      const result = this.append(
+        { time: tail.nextTime(entryTime), origin: null, schema, bytes },
+        undefined,
+        now,
+      );
+      return result.outcome === "appended" ? result.index : result.reason;
+    };
+    return this.#expired?.ensure(rangesOf, append) ?? 0;
   }
 
   /** Appends a change that no client requested. Returns false if the caller must retry. Call it only while `isCurrent`. */

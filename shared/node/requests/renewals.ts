@@ -1,16 +1,18 @@
 import type { RaftLiteError } from "../../errors.ts";
-import type { LogIndex, NodeId } from "../../raft/types.ts";
+import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
 import type { Uses } from "../context/node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { RenewRequest } from "../wire/messages.ts";
+import type { CommandAppender } from "./command-appender.ts";
 import type { NodeConditions } from "./conditions.ts";
 import type { Due } from "./deadline-queue.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
 import type { LeaderTimers } from "./leader-timers.ts";
 import { noLeaderError } from "./refusals.ts";
 
-type RenewalsContext = Uses<"applier" | "rpcBase" | "id" | "raft" | "schedule">;
+type RenewalsContext = Uses<"applier" | "clock" | "rpcBase" | "id" | "raft" | "schedule">;
 type RenewalsPeers = Pick<Peers, "rpc">;
+type Respond = (index: LogIndex) => void;
 
 /** After this time without an answer the leader is asked again. */
 const ASK_EVERY_MS = 250;
@@ -20,9 +22,12 @@ const RPCS_PER_START = 2 ** 30;
  * leader.
  */
 const MAX_RPCS = 16;
+/** An RPC takes no more expired keys once their total length reaches this. */
+const MAX_EXPIRED_CHARACTERS = 32 << 10;
 
 interface Renewal {
-  readonly name: string;
+  /** A timer's name, or expired keys. */
+  readonly names: readonly string[];
   readonly deadline: number;
   readonly resolve: () => void;
   readonly reject: (error: RaftLiteError) => void;
@@ -31,22 +36,34 @@ interface Renewal {
 interface Pending extends Renewal, Due {
   /** The renewals that are sent to the leader in the same RPC. */
   readonly group: Set<Pending>;
+  readonly isOfExpired: boolean;
 }
 
 interface RenewalRpc {
+  readonly isOfExpired: boolean;
   readonly group: Set<Pending>;
   askAt: number;
   asked: NodeId | null;
 }
 
-/** Forwards clients' timer renewals to the leader (leader-timers.ts). A renewal creates no log entry. */
+/**
+ * Forwards clients' timer renewals to the leader (leader-timers.ts). A renewal creates no log entry.
+ *
+ * Reads ask for the deletion of expired keys in the same way (expired-reads.ts), but in RPCs of their own, so that no renewal
+ * waits for a commit. A leader of release 0.12 answers such an RPC as a renewal of no timers.
+ */
 export class Renewals {
   readonly #context: RenewalsContext;
   readonly #peers: RenewalsPeers;
   readonly #conditions: NodeConditions;
   readonly #timers: LeaderTimers;
+  readonly #appender: CommandAppender;
   readonly #pending = new DeadlineQueue<Pending>();
   #unsent = new Set<Pending>();
+  #unsentExpired = new Set<Pending>();
+  #expiredCharacters = 0;
+  /** At the leader: the requests that are answered when their deletions are applied. */
+  #deleting: { readonly index: LogIndex; readonly term: Term; readonly respond: Respond }[] = [];
   /** Unanswered RPCs, keyed by RPC id. */
   readonly #rpcs = new Map<number, RenewalRpc>();
   /** The batches that the leader has confirmed. Each completes when this node has applied the given index. */
@@ -58,11 +75,13 @@ export class Renewals {
     peers: RenewalsPeers,
     timers: LeaderTimers,
     conditions: NodeConditions,
+    appender: CommandAppender,
   ) {
     this.#context = context;
     this.#peers = peers;
     this.#conditions = conditions;
     this.#timers = timers;
+    this.#appender = appender;
     // Start the RPC ids in a new range at each start of the node, so that a late response from before a restart matches no
     // new RPC.
     this.#last = context.rpcBase * RPCS_PER_START;
@@ -74,9 +93,24 @@ export class Renewals {
   }
 
   add(renewal: Renewal): void {
-    const pending = { ...renewal, group: this.#unsent, position: -1 };
+    const pending = { ...renewal, group: this.#unsent, isOfExpired: false, position: -1 };
     this.#unsent.add(pending);
     this.#pending.add(pending);
+  }
+
+  /** Asks the leader to delete those of the named keys that have expired. Resolves when this node has applied that. */
+  addExpired(request: Renewal): void {
+    const pending = { ...request, group: this.#unsentExpired, isOfExpired: true, position: -1 };
+    this.#unsentExpired.add(pending);
+    this.#pending.add(pending);
+    for (const key of request.names) this.#expiredCharacters += key.length;
+    if (this.#expiredCharacters >= MAX_EXPIRED_CHARACTERS) this.#groupExpired();
+  }
+
+  #groupExpired(): void {
+    this.#rpcs.set(++this.#last, { group: this.#unsentExpired, isOfExpired: true, askAt: 0, asked: null });
+    this.#unsentExpired = new Set();
+    this.#expiredCharacters = 0;
   }
 
   get deadline(): number {
@@ -89,8 +123,9 @@ export class Renewals {
   poll(now: number): void {
     if (this.count === 0) return;
     this.#expire(now);
-    if (this.#unsent.size > 0 && this.#rpcs.size < MAX_RPCS) {
-      this.#rpcs.set(++this.#last, { group: this.#unsent, askAt: now, asked: null });
+    if (this.#unsentExpired.size > 0) this.#groupExpired();
+    if (this.#unsent.size > 0 && this.#renewalRpcs < MAX_RPCS) {
+      this.#rpcs.set(++this.#last, { group: this.#unsent, isOfExpired: false, askAt: now, asked: null });
       this.#unsent = new Set();
     }
     const { leader } = this.#context.raft;
@@ -102,31 +137,54 @@ export class Renewals {
     }
   }
 
+  get #renewalRpcs(): number {
+    return [...this.#rpcs.values()].filter(({ isOfExpired }) => !isOfExpired).length;
+  }
+
   #expire(now: number): void {
     for (let due = this.#pending.takeDue(now); due !== undefined; due = this.#pending.takeDue(now)) {
       due.group.delete(due);
       if (due.group.size === 0) this.#answered.delete(due.group);
+      const cause = this.#conditions.whyNoLeader();
       due.reject(
-        noLeaderError(
-          "timed out waiting for a leader to confirm the renewal",
-          "unknown",
-          this.#conditions.whyNoLeader(),
-        ),
+        due.isOfExpired
+          ? noLeaderError("timed out waiting for a leader to delete the read's expired keys", "none", cause)
+          : noLeaderError("timed out waiting for a leader to confirm the renewal", "unknown", cause),
       );
     }
     for (const [number, { group }] of this.#rpcs) if (group.size === 0) this.#rpcs.delete(number);
   }
 
-  #ask(leader: NodeId, rpcId: number, { group }: RenewalRpc): void {
+  #ask(leader: NodeId, rpcId: number, { group, isOfExpired }: RenewalRpc): void {
     const { id } = this.#context;
-    const timers = Array.from(group, ({ name }) => name);
-    if (leader === id) this.#timers.renew(timers, (index) => this.recordAnswer(rpcId, index));
-    else this.#peers.rpc.post({ type: "RenewRequest", from: id, to: leader, call: rpcId, timers }, false);
+    const names = [...group].flatMap(({ names }) => names);
+    const asked = isOfExpired ? { timers: [], expired: [...new Set(names)] } : { timers: names };
+    if (leader === id) this.#serve(asked, (index) => this.recordAnswer(rpcId, index));
+    else this.#peers.rpc.post({ type: "RenewRequest", from: id, to: leader, call: rpcId, ...asked }, false);
+  }
+
+  /** Does not respond unless this node leads. The sender then asks again. */
+  #serve({ timers, expired }: Pick<RenewRequest, "timers" | "expired">, respond: Respond): void {
+    const { clock, raft } = this.#context;
+    if (expired === undefined) this.#timers.renew(timers, respond);
+    else if (raft.role === "Leader") {
+      const keys = expired.map((key) => ({ key, isPrefix: false }));
+      const index = this.#appender.deleteExpired(() => keys, clock.now());
+      if (typeof index === "number") this.#deleting.push({ index, term: raft.term, respond });
+    }
+  }
+
+  #answerDeleting(): void {
+    const { applier, raft } = this.#context;
+    // In another term, a different entry may have that index.
+    const current = this.#deleting.filter(({ term }) => term === raft.term);
+    this.#deleting = current.filter(({ index }) => index > applier.applied);
+    for (const { index, respond } of current) if (index <= applier.applied) respond(applier.applied);
   }
 
   /** Handles a peer's request. */
-  answer({ from, to, call: rpcId, timers }: RenewRequest): void {
-    this.#timers.renew(timers, (index) => {
+  answer({ from, to, call: rpcId, ...asked }: RenewRequest): void {
+    this.#serve(asked, (index) => {
       this.#peers.rpc.post({ type: "RenewResponse", from: to, to: from, call: rpcId, index }, false);
       this.#context.schedule();
     });
@@ -141,6 +199,7 @@ export class Renewals {
   }
 
   noticeApplied(): void {
+    if (this.#deleting.length > 0) this.#answerDeleting();
     if (this.count === 0) return;
     const { applied } = this.#context.applier;
     for (const [group, index] of this.#answered) {
@@ -153,9 +212,11 @@ export class Renewals {
     }
   }
 
-  rejectAll(error: RaftLiteError): void {
-    for (const { reject } of this.#pending.takeAll()) reject(error);
+  rejectAll(error: (outcome: "none" | "unknown") => RaftLiteError): void {
+    for (const { reject, isOfExpired } of this.#pending.takeAll())
+      reject(error(isOfExpired ? "none" : "unknown"));
     this.#unsent.clear();
+    this.#unsentExpired.clear();
     this.#rpcs.clear();
     this.#answered.clear();
   }

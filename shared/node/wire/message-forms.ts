@@ -367,6 +367,10 @@ function readMembers(fields: MessageFields, draft: Draft): void {
   if (fields.has("members")) draft.members = fields.list("members").map(readMember);
 }
 
+function readExpired(fields: MessageFields, draft: Draft): void {
+  if (fields.has("expired")) draft.expired = fields.texts("expired");
+}
+
 function field(name: string, kind: "nameOrNull" | "countOrNull" | "texts"): Pick<MessagePart, "read"> {
   return {
     read: (fields, draft) => {
@@ -399,7 +403,7 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[
     field("problem", "nameOrNull"),
     last("storeId", "name"),
   ],
-  RenewRequest: [count("call"), field("timers", "texts")],
+  RenewRequest: [count("call"), field("timers", "texts"), { read: readExpired }],
   RenewResponse: [count("call"), count("index")],
   LevelRequest: [last("level", "count"), last("stateMachineVersion", "count")],
   SnapshotRequest: [count("snapshot"), count("offset"), count("maxBytes"), count("after")],

@@ -31,6 +31,11 @@ export interface PageRequest {
 /** Yields a page's rows, and null where the caller may pause. Ends with whether more keys follow the page. */
 export type PageRows = Generator<StoredKey | boolean | null, void>;
 
+export interface PageStates {
+  readonly states: KeyState[];
+  readonly hasMore: boolean;
+}
+
 /** Returns the keys that a page may have. The span is empty if `from` is not before `end`. Throws like `encodeKey`. */
 export function spanOfPage(prefix: string, { after, isReverse }: PageRequest): Span {
   const from = encodeKey(prefix, true);
@@ -120,10 +125,22 @@ export function* pageRows(
   yield next !== null;
 }
 
-function* keysOfPage(
-  parts: Iterable<readonly KeyState[]>,
-  size: number,
-): Generator<null, { states: KeyState[]; hasMore: boolean }> {
+/** Yields null where the caller may pause, and then the page's keys without their values. Closes the scan. */
+export function* pageStates(
+  scan: Scan,
+  span: Span,
+  { size, isReverse }: PageRequest,
+): Generator<PageStates | null, void> {
+  let found: PageStates;
+  try {
+    found = yield* keysOfPage((isReverse ? backwards : forwards)(scan, span, size + 1), size);
+  } finally {
+    scan.close();
+  }
+  yield found;
+}
+
+function* keysOfPage(parts: Iterable<readonly KeyState[]>, size: number): Generator<null, PageStates> {
   const states: KeyState[] = [];
   let bytes = 0;
   for (const part of parts) {

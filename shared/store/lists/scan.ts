@@ -1,3 +1,4 @@
+import { isExpired } from "../keys/expiring-key.ts";
 import type { KeyState } from "../keys/key-state.ts";
 import { overlay } from "../keys/key-state.ts";
 import { compareBytes, endOfPrefix } from "../keys/keys.ts";
@@ -53,6 +54,8 @@ export class Scan {
   readonly prefix: string;
   /** The bytes of the prefix. */
   readonly first: Uint8Array;
+  /** If above 0, the scan skips the keys that expire at or before this time. */
+  expiredUpTo = 0;
   readonly #end: Uint8Array;
   readonly #tables: KeyTables;
   readonly #open: OpenScans;
@@ -89,7 +92,8 @@ export class Scan {
     const present = this.#own.statesAtStart(rows, this.#deletions);
     const states = overlay(present, newest.slice(first, positionOf(newest, end)));
     this.#tables.values.countRows(ROWS_PER_PAGE + Math.floor(states.length / KEYS_PER_ROW));
-    return { states, end };
+    const { expiredUpTo } = this;
+    return { states: expiredUpTo > 0 ? states.filter((one) => !isExpired(one, expiredUpTo)) : states, end };
   }
 
   /** See `KeyBlocks.startOfLast`. */

@@ -17,7 +17,7 @@ import type { WorkloadScenario } from "../../scenario.ts";
 import { dumpKeys, keyValueClients } from "../store/clients.ts";
 import { compareWithLog, replay } from "../store/compare.ts";
 import { drawShape } from "../store/load.ts";
-import type { KeyValueOperation } from "../store/node-operation.ts";
+import type { KeyValueOperation, Shown } from "../store/node-operation.ts";
 import { toNodeOperation } from "../store/node-operation.ts";
 import { ReferenceStore } from "../store/reference.ts";
 import { TtlCheck } from "./ttl-check.ts";
@@ -53,13 +53,34 @@ export class ExpiryScenario implements WorkloadScenario {
       next: (client, own) => {
         if (this.#isSettling) return usual.next(client, own);
         if (own.chance(SHARE_OF_NEW_KEYS)) return this.#putOfNewKey(own);
-        return this.#withExpiries(usual.next(client, own), own, SHARE_OF_EXPIRING_PUTS);
+        return this.#withReadCheck(this.#withExpiries(usual.next(client, own), own, SHARE_OF_EXPIRING_PUTS));
       },
       // The search for an order knows only the clients' writes. The log has the expiries too.
       judge: (history) => compareWithLog(history, this.#cluster.monitor.log),
       compare: () => null,
       dump: (store) => this.#checkedDump(store),
     };
+  }
+
+  /** A linearizable read must omit a key whose expiry time every clock had passed when the read began. */
+  #withReadCheck(operation: KeyValueOperation): KeyValueOperation {
+    const { on, name } = operation;
+    if (operation.type !== "read" || on.type !== "read" || on.form === "text" || on.mode.type === "local")
+      return operation;
+    const { machines, monitor, scheduler } = this.#cluster;
+    const began = scheduler.now;
+    const read = (store: KeyValueStore): Shown => {
+      const shown = operation.read(store) as Shown;
+      const time = Math.min(...machines.map(({ options }) => options.clock.shownSince(began).low));
+      for (const { key, expiresAt = time } of shown.items)
+        if (expiresAt < time)
+          monitor.report(
+            "keys-expire",
+            `${name} began at ${time}, and shows ${key}, which expired at ${expiresAt}`,
+          );
+      return shown;
+    };
+    return { ...operation, read };
   }
 
   #putOfNewKey(random: Random): KeyValueOperation {

@@ -460,7 +460,7 @@ describe("the queue's keys", () => {
       await world.run(30);
     }
     await enqueue(other, { timeoutMs: 100 });
-    await get(other.deleteAll(".raft-lite/"));
+    await get(other.deleteAll(".raft-lite/locks/job/"));
     await world.run(200);
     expect(places()).toBeGreaterThan(0);
     await get(held.release());

@@ -181,7 +181,8 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
       const store = storeWith((key) => (key === "k" ? text.encode("v \u00e4 = \u{1f600}") : null));
       const reply = await post('{"cmd":"get k"}', { node, store, path: "/command?timeout=2s" });
       expect(reply.text).toBe('{"ok":true,"index":4,"term":3,"leader":"A","result":"v \u00e4 = \u{1f600}"}');
-      expect(node.asked).toEqual([{ what: "read", options: { timeoutMs: 2000, forward: true } }]);
+      const keys = [{ key: "k", isPrefix: false }];
+      expect(node.asked).toEqual([{ what: "read", options: { timeoutMs: 2000, forward: true, keys } }]);
     });
 
     test("a GET command reads the value only after the read is confirmed", async () => {

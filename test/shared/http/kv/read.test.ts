@@ -109,7 +109,8 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
     });
 
     test("?raw returns 404 for a missing key", async () => {
-      expect(await problem("/x?raw")).toMatchObject({ status: 404, code: "key-not-found" });
+      const { status, headers } = await kv.get("/x?raw");
+      expect([status, headers.get("raft-code")]).toEqual([404, "key-not-found"]);
     });
   });
 
@@ -222,14 +223,22 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       await kv.get("/x");
       await kv.get("/?recurse&timeout=2s");
       expect(kv.solo.api.asked).toEqual([
-        { what: "read", options: { timeoutMs: 5000, forward: true } },
-        { what: "read", options: { timeoutMs: 2000, forward: true } },
+        {
+          what: "read",
+          options: { timeoutMs: 5000, forward: true, keys: [{ key: "x", isPrefix: false, page: null }] },
+        },
+        {
+          what: "read",
+          options: { timeoutMs: 2000, forward: true, keys: [{ key: "", isPrefix: true, page: null }] },
+        },
       ]);
     });
 
     test("a read of /v1/kv honours raft-forward: never", async () => {
       await kv.face.call("GET", "/v1/kv/x", null, { "raft-forward": "never" });
-      expect(kv.solo.api.asked).toEqual([{ what: "read", options: { timeoutMs: 5000, forward: false } }]);
+      expect(kv.solo.api.asked).toMatchObject([
+        { what: "read", options: { timeoutMs: 5000, forward: false } },
+      ]);
     });
 
     test("a linearizable read fetches the value only after the read is confirmed", async () => {

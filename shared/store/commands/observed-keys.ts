@@ -1,0 +1,28 @@
+import type { CommandBytes } from "../../storage/admission.ts";
+import { TEXT_SCHEMA } from "../../storage/entry.ts";
+import type { KeyRange } from "../../storage/expiries.ts";
+import { OPERATIONS_SCHEMA } from "./operations.ts";
+import { guardedKeys } from "./placed-operations.ts";
+import { parseCommand } from "./text-commands.ts";
+import type { TransactionStep } from "./transaction.ts";
+import { decodeTransaction, isOfPrefix, TRANSACTION_SCHEMA } from "./transaction.ts";
+import { unlessMalformed } from "./unless-malformed.ts";
+
+const decoder = new TextDecoder();
+
+/** Returns the keys that a command reads, or on which it has a condition. Never throws. */
+export function observedKeys({ schema, bytes }: CommandBytes): readonly KeyRange[] {
+  return unlessMalformed(() => {
+    if (schema === OPERATIONS_SCHEMA) return guardedKeys(bytes).map((key) => ({ key, isPrefix: false }));
+    if (schema === TRANSACTION_SCHEMA) return observedBySteps(decodeTransaction(bytes));
+    if (schema !== TEXT_SCHEMA) return [];
+    const { verb, key } = parseCommand(decoder.decode(bytes));
+    return verb === "SET" ? [] : [{ key, isPrefix: false }];
+  });
+}
+
+export function observedBySteps(steps: readonly TransactionStep[]): KeyRange[] {
+  return steps
+    .filter(({ verb }) => verb !== "set" && verb !== "delete" && verb !== "delete-tree")
+    .map((step) => ({ key: step.key, isPrefix: isOfPrefix(step) }));
+}
