@@ -2,7 +2,6 @@ import { join } from "node:path";
 import { readHostNames, readOrigins } from "../shared/config/page-settings.ts";
 import { MAX_QUIESCE_AFTER_MS, readElectionPriority } from "../shared/config/participation.ts";
 import { MIN_QUOTA_BYTES } from "../shared/config/sizes.ts";
-import { refuseStrayCredentials } from "../shared/config/stray-credentials.ts";
 import { chooseTimings, MAX_HEARTBEAT_MS, MAX_TIMING_MS } from "../shared/config/timings.ts";
 import { usageError } from "../shared/config/usage-error.ts";
 import { guards } from "../shared/http/access/auth.ts";
@@ -14,6 +13,8 @@ import type { StateMachine } from "../shared/node/state-machine/state-machine.ts
 import { nodeIdProblem } from "../shared/protocol/ids.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
 import type { KeyValueStore } from "../shared/store/key-value-store.ts";
+import type { KnownOptions, OptionHint } from "../shared/util/known-options.ts";
+import { optionsProblem } from "../shared/util/known-options.ts";
 import { DEFAULT_PORT, LOCAL_HOST, TRACE_DIRECTORY } from "./defaults.ts";
 import type { NodeSettings } from "./node-settings.ts";
 import { checkPorts, readAutoJoin, readHost, readJoinOptions, readPeers, readUrl } from "./options/checks.ts";
@@ -145,10 +146,58 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly onRequestError?: ((error: unknown) => void) | undefined;
 }
 
+const OPTIONS: KnownOptions<StartNodeOptions> = {
+  id: true,
+  dataDir: true,
+  quota: true,
+  port: true,
+  clientPort: true,
+  host: true,
+  peers: true,
+  autoJoin: true,
+  join: true,
+  replace: true,
+  learner: true,
+  advertise: true,
+  timings: true,
+  quiesceAfterMs: true,
+  electionPriority: true,
+  trace: true,
+  secret: true,
+  tls: true,
+  token: true,
+  allowOrigins: true,
+  hostNames: true,
+  stateMachine: true,
+  fetch: true,
+  alarm: true,
+  log: true,
+  onEvent: true,
+  onFatal: true,
+  onRequestError: true,
+};
+const TIMINGS: KnownOptions<Timings> = {
+  heartbeatMs: true,
+  electionTimeoutMinMs: true,
+  electionTimeoutMaxMs: true,
+  waitsToFound: false,
+};
+const HINTS: readonly OptionHint[] = [
+  [/token|secret|tls/, "it would not protect anything; use secret, token or tls"],
+  [/peer|^(nodes|members|cluster|seeds)/, 'use peers: ["ID=HOST:PORT"]'],
+  [/^(data|dir|path|storage)/, "use dataDir"],
+  [/machine/, "use stateMachine"],
+  [/heartbeat|electiontimeout/, "use timings: { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs }"],
+];
+
 /** Validates the options and fills in their defaults. Throws `wrong-usage` and `bad-credential`, each in one line. */
 export function readStartNodeOptions(
   options: Omit<StartNodeOptions, "stateMachine" | "fetch" | "alarm">,
 ): NodeSettings {
+  const unknown =
+    optionsProblem("startNode", options, OPTIONS, HINTS) ??
+    optionsProblem("timings", options.timings ?? {}, TIMINGS);
+  if (unknown !== null) throw usageError(unknown);
   const { id, dataDir, secret, token, tls } = options;
   const problem = typeof id === "string" ? nodeIdProblem(id) : "is not a string";
   if (problem !== null) throw usageError(`id: "${id}" ${problem}`);
@@ -159,7 +208,6 @@ export function readStartNodeOptions(
   if (trace === "" || (typeof trace !== "string" && trace !== false)) {
     throw usageError("trace must be the path of a directory for this node's recordings, or false");
   }
-  refuseStrayCredentials(options, ["secret", "token", "tls"], "use secret, token or tls");
   if (tls !== undefined) checkTls(tls);
   for (const [name, path] of Object.entries({ dataDir, trace, ...tls }))
     if (typeof path === "string") checkPath(name, path);

@@ -142,6 +142,7 @@ type ListedCode =
   | "aborted"
   | "unsettled"
   | "no-node"
+  | "not-a-lock"
   | "lock-taken"
   | "lock-lost"
   | "lock-released"

@@ -1,3 +1,4 @@
+import { badInput } from "../errors.ts";
 import type { Caller } from "../transport/perform.ts";
 import { SessionCleanup } from "./cleanup.ts";
 import { HeldKeys } from "./held-keys.ts";
@@ -10,6 +11,8 @@ export class SessionClient {
   readonly caller: Caller;
   readonly cleanup: SessionCleanup;
   readonly heldKeys: HeldKeys;
+  /** The renewal of each lock that this client holds, by the lock's name. */
+  readonly heldLocks: Map<string, { readonly state: string }> = new Map();
   readonly #renewals = new RenewalQueue();
   readonly #shortRenewals = new RenewalQueue();
 
@@ -17,6 +20,16 @@ export class SessionClient {
     this.cleanup = new SessionCleanup(caller);
     this.caller = { ...caller, onSuccess: this.cleanup.recordSuccess };
     this.heldKeys = new HeldKeys(this.caller);
+  }
+
+  /** Throws if this client holds a lock on `key`. */
+  refusePut(key: string): void {
+    if (this.heldLocks.get(key)?.state !== "confirmed") return;
+    const advice = "store data under another key, or pass holder to lock";
+    throw badInput(
+      "bad-key",
+      `this client holds the lock ${JSON.stringify(key)}, whose release deletes the key; ${advice}`,
+    );
   }
 
   /** Renewals wait only for each other. Short TTLs have their own queue, because one hung request can outlast them. */

@@ -2,7 +2,6 @@ import type { StoreChanges } from "../../store/key-space/store-changes.ts";
 import { changesOf } from "../../store/key-space/store-changes.ts";
 import { getOrAdd } from "../../util/get-or-add.ts";
 import type { HttpContext, RoutedRequest } from "../context.ts";
-import { withHeaders } from "../host.ts";
 import { parameter } from "../parameters.ts";
 import type { ChangesBody } from "./changes-body.ts";
 import { ChangesReader } from "./changes-body.ts";
@@ -52,10 +51,9 @@ export class ChangesReplies {
       const revision = Math.max(blocking.index, hasWaited && watch ? watch.unchangedUpTo : 0);
       if (changes !== undefined) body = await this.#read(changes, prefix, revision);
     }
-    const reply = await (body === null
+    return await (body === null
       ? this.#lists.reply({ ...asked, wantsStoreIndex: true }, hasWaited)
       : this.#send(body));
-    return cluster === null ? reply : withHeaders(context.host, reply, { "raft-cluster": cluster });
   }
 
   /** Returns the changes after `revision`, or null if this node cannot tell them. */

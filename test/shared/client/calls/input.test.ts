@@ -305,7 +305,7 @@ describe("response parsing", () => {
       { ok: false, modifyIndex: 3, code: "rolled-back" },
     ];
     const { client } = scripted(() => json({ ok: true, results }));
-    expect(await success(client.batch(operations))).toEqual({ ok: true, results: expected });
+    expect(await success(client.batch(operations))).toEqual({ ok: false, results: expected });
     const atomic = scripted(() => json({ ok: false, code: "cas-failed", results }, 409));
     expect(await success(atomic.client.batch(operations, { atomic: true }))).toEqual({
       ok: false,

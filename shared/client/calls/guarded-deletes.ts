@@ -1,0 +1,111 @@
+import { isCount } from "../../util/json.ts";
+import { badInput, ClientError } from "../errors.ts";
+import type { ClientCall } from "../transport/perform.ts";
+import { getCall } from "./reads.ts";
+import type { TxnOperation, TxnResult } from "./txn.ts";
+import { MAX_OPERATIONS, txnCall } from "./txn.ts";
+import type { BatchResult, DeleteOperation, Operation, WriteResult } from "./writes.ts";
+import { batchCall, isGuardedDelete, isPut, MAX_BATCH_OPERATIONS } from "./writes.ts";
+
+/**
+ * Runs batches and transactions so that a guarded delete of a missing key rolls them back. A node lets such a delete succeed, as
+ * Consul does, so an operation that requires the key is sent before it. Results and errors keep the caller's positions.
+ */
+
+type Perform = <Value>(call: ClientCall<Value>) => Promise<Value>;
+
+export async function runTxn(perform: Perform, operations: readonly TxnOperation[]): Promise<TxnResult> {
+  const plain = txnCall(operations);
+  const guarded = operations.filter(isDeleteCas);
+  if (guarded.length === 0) return await perform(plain);
+  const [sent, positions] = expand(operations, "bad-txn", MAX_OPERATIONS, (one): TxnOperation[] =>
+    isDeleteCas(one) ? [{ ...one, verb: "check-index" }, one] : [one],
+  );
+  const result = await perform(txnCall(sent)).catch(atPositions(positions));
+  // A check's entry is the last one with its index, because the key is deleted next.
+  const checks = guarded.map(({ key, index }) =>
+    result.entries.findLast((entry) => entry.key === key && entry.modifyIndex === index),
+  );
+  const errors = new Map(result.errors.map(({ operation, message }) => [positions[operation]!, message]));
+  return {
+    ...result,
+    entries: result.entries.filter((entry) => !checks.includes(entry)),
+    errors: [...errors].map(([operation, message]) => ({ operation, message })),
+  };
+}
+
+function isDeleteCas(
+  operation: TxnOperation,
+): operation is Extract<TxnOperation, { verb: "check-index" | "delete-cas" }> {
+  return operation.verb === "delete-cas" && operation.index > 0;
+}
+
+export async function runAtomicBatch(
+  perform: Perform,
+  operations: readonly Operation[],
+): Promise<BatchResult> {
+  const [sent, positions] = expand(operations, "bad-batch", MAX_BATCH_OPERATIONS, (one): Operation[] =>
+    isGuardedDelete(one) ? [{ put: one.delete, value: "", cas: one.cas }, { delete: one.delete }] : [one],
+  );
+  try {
+    const { ok, results } = await perform(batchCall(sent, true)).catch(atPositions(positions));
+    return { ok, results: results.filter((_, at) => positions[at] !== positions[at - 1]) };
+  } catch (error) {
+    const isFull = error instanceof ClientError && error.status === 507 && error.outcome === "none";
+    if (!isFull || operations.some(isPut) || sent.length > MAX_OPERATIONS) throw error;
+    return await deleteInTxn(perform, operations as readonly DeleteOperation[]);
+  }
+}
+
+/** For a node of 0.12 with a full disk, which refuses even a put that is deleted at once, but accepts a transaction's check. */
+async function deleteInTxn(perform: Perform, operations: readonly DeleteOperation[]): Promise<BatchResult> {
+  let changedAt = 0;
+  const { ok, errors } = await runTxn(
+    (call) =>
+      perform({
+        ...call,
+        read(reply) {
+          changedAt = Number(reply.headers.get("x-consul-index"));
+          return call.read(reply);
+        },
+      }),
+    operations.map(({ delete: key, cas: index, recurse }) =>
+      index === undefined
+        ? { verb: recurse ? "delete-tree" : "delete", key }
+        : { verb: "delete-cas", key, index },
+    ),
+  );
+  const results = operations.map(async ({ delete: key, recurse }, at): Promise<WriteResult> => {
+    if (ok) return { ok, modifyIndex: changedAt };
+    const entry = recurse ? undefined : (await perform(getCall(key))).rows[0];
+    const code = errors.some(({ operation }) => operation === at) ? "cas-failed" : "rolled-back";
+    return { ok, modifyIndex: entry?.modifyIndex ?? 0, code };
+  });
+  return { ok, results: await Promise.all(results) };
+}
+
+/** Returns the operations to send, and for each of them the position of the caller's operation. */
+function expand<One>(
+  operations: readonly One[],
+  code: "bad-batch" | "bad-txn",
+  limit: number,
+  toSent: (operation: One) => One[],
+): [sent: One[], positions: number[]] {
+  const groups = operations.map(toSent);
+  const positions = groups.flatMap((group, at) => group.map(() => at));
+  if (positions.length > limit)
+    throw badInput(code, `send at most ${limit} operations; a guarded delete counts as two`);
+  return [groups.flat(), positions];
+}
+
+/** Rethrows an error that names one of the operations that were sent, with the caller's position instead. */
+function atPositions(positions: readonly number[]): (error: unknown) => never {
+  return (error) => {
+    if (error instanceof ClientError) {
+      const { message, details } = error;
+      error.message = message.replace(/(?<=\boperation )\d+/g, (at) => String(positions[Number(at)] ?? at));
+      if (isCount(details.operation)) Object.assign(details, { operation: positions[details.operation] });
+    }
+    throw error;
+  };
+}

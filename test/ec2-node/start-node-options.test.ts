@@ -1,0 +1,17 @@
+import { expect, test } from "vitest";
+import { readStartNodeOptions } from "../../ec2-node/start-node-options.ts";
+
+const REQUIRED = { id: "A", dataDir: "data" };
+
+test.each([
+  [{ peer: ["B=127.0.0.1:9002"] }, 'startNode has no option "peer"; use peers'],
+  [{ tokenFile: "token" }, "use secret, token or tls"],
+  [{ timings: { heartbeat: 50 } }, "use heartbeatMs"],
+])("`startNode` refuses %j, and names the right form", (options, message) => {
+  expect(() => readStartNodeOptions({ ...REQUIRED, ...(options as object) })).toThrow(message);
+});
+
+test("`startNode` refuses a function, and ignores an undefined option", () => {
+  expect(() => readStartNodeOptions((() => REQUIRED) as never)).toThrow("takes an options object");
+  expect(readStartNodeOptions({ ...REQUIRED, ...({ peer: undefined } as object) }).id).toBe("A");
+});

@@ -1,0 +1,120 @@
+import { expect, test } from "vitest";
+import { Client } from "../../../../shared/client/client.ts";
+import type { Send } from "../../../../shared/client/transport/exchange.ts";
+import { CLUSTER_HEADER, RESTORED_HEADER } from "../../../../shared/protocol/cluster-headers.ts";
+import { begin, partsOf, restored } from "../../../support/virtual/backups.ts";
+import type { Machine } from "../../../support/virtual/machine.ts";
+import { twoClients } from "../lock/support.ts";
+import { refused } from "../support.ts";
+
+const FOREIGN = { code: "foreign-cluster", outcome: "none" };
+
+/** The client's URLs are the ports 9000 and up. `targets` says which machine each leads to, and a test can change that. */
+async function stage(urls: number) {
+  const { world, get, send, other, asked } = await twoClients();
+  const old = world.machine("A");
+  await get(other.put("key", "old"));
+  const backup = partsOf(await begin(world, old));
+  const targets: (Machine | null)[] = [old];
+  const hidden: string[] = [];
+  const fetch: Send = async (request) => {
+    const url = new URL(request.url);
+    const machine = targets[Number(url.port) - 9000];
+    if (!machine) return await refused(request as never);
+    url.port = String(8000 + world.machines.indexOf(machine));
+    const reply = await send(new Request(url, request));
+    for (const name of hidden) reply.headers.delete(name);
+    return reply;
+  };
+  const nodes = Array.from({ length: urls }, (_, at) => `http://127.0.0.1:${9000 + at}`);
+  const client = new Client({ nodes, fetch, timeoutMs: 3_000 });
+  return {
+    world,
+    get,
+    client,
+    targets,
+    hidden,
+    asked,
+    read: async () => (await get(client.get("key")))?.text() ?? null,
+    restore: () => restored(world, backup),
+    async unrelated(): Promise<Machine> {
+      const machine = world.add("Z", []);
+      await machine.start();
+      await world.until(() => machine.leads && machine.node.clusterId !== null);
+      return machine;
+    },
+  };
+}
+
+test("a client with URLs of two clusters fails from its first call, and works again once one is gone", async () => {
+  const { client, get, targets, unrelated, asked, read } = await stage(2);
+  targets[1] = await unrelated();
+  asked.length = 0;
+  for (const call of [() => client.put("key", "new"), () => client.get("key"), () => client.tryLock("job")])
+    await expect(get<unknown>(call())).rejects.toMatchObject(FOREIGN);
+  expect(asked.filter((line) => !line.includes(" GET "))).toEqual([]);
+  expect((await get(client.status({ node: "http://127.0.0.1:9001" }))).node).toBe("Z");
+  targets[1] = targets[0]!;
+  expect(await read()).toBe("old");
+});
+
+test.for<[string, (client: Client) => Promise<unknown>]>([
+  ["read", (client) => client.get("key")],
+  ["stale read", (client) => client.get("key", { stale: true })],
+  ["write", (client) => client.put("key", "new")],
+  ["watch", (client) => client.watch("key").next()],
+])("a %s does not fail over to another cluster", async ([, call]) => {
+  const { client, get, targets, unrelated, read } = await stage(2);
+  await read();
+  const stranger = await unrelated();
+  targets.splice(0, 2, null, stranger);
+  await expect(get(call(client))).rejects.toMatchObject(FOREIGN);
+  expect(stranger.store.get("key")).toBeNull();
+});
+
+test.for([
+  ["its only URL", [true]],
+  ["a URL of the old cluster", [true, false, false]],
+  ["all of its URLs", [true, true, true]],
+] as const)("a client accepts a new cluster at %s", async ([, answers]) => {
+  const { client, get, targets, unrelated, read } = await stage(answers.length);
+  await read();
+  const fresh = await unrelated();
+  targets.splice(0, 1, ...answers.map((isUp) => (isUp ? fresh : null)));
+  // Stale reads go to each URL in turn.
+  for (const _ of answers) expect(await get(client.get("key", { stale: true }))).toBeNull();
+  expect((await get(client.put("key", "new"))).ok).toBe(true);
+});
+
+test("a client follows a restore to another URL, and does not go back to a node that has survived", async () => {
+  const { client, get, targets, restore, read, world } = await stage(2);
+  await read();
+  const [old] = targets;
+  await world.run(10);
+  targets.splice(0, 2, null, await restore());
+  expect((await get(client.put("key", "new"))).ok).toBe(true);
+  targets[0] = old!;
+  await world.run(20_000);
+  for (const stale of [true, true, true, false])
+    expect((await get(client.get("key", { stale })))?.text()).toBe("new");
+  targets[1] = null;
+  await expect(get(client.put("key", "lost"))).rejects.toMatchObject({ outcome: "none" });
+});
+
+test("a client refuses a cluster that was restored before it last reached its own", async () => {
+  const { targets, restore, read, world } = await stage(2);
+  await read();
+  const copy = await restore();
+  await world.run(10);
+  await read();
+  targets.splice(0, 2, null, copy);
+  await expect(read()).rejects.toMatchObject(FOREIGN);
+});
+
+test("nodes that name no cluster are accepted", async () => {
+  const { client, get, targets, unrelated, read, hidden } = await stage(2);
+  await read();
+  hidden.push(CLUSTER_HEADER, RESTORED_HEADER);
+  targets.splice(0, 2, null, await unrelated());
+  expect((await get(client.put("key", "new"))).ok).toBe(true);
+});
