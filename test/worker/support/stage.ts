@@ -92,7 +92,7 @@ export class Stage<Machine extends GroupMachine = never> {
   async get(key: string, base = "/g/room"): Promise<string | null> {
     const { status, text } = await this.ask(`${base}/v1/kv/${key}${key.includes("?") ? "&" : "?"}raw`);
     if (status === 200) return text;
-    expect([status, JSON.parse(text).code]).toEqual([404, "key-not-found"]);
+    expect([status, text]).toEqual([404, ""]);
     return null;
   }
 

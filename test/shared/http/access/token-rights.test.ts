@@ -4,8 +4,8 @@ import { connect } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { startNode } from "../../../../ec2-node/start-node.ts";
 import { followed, parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
-import { createCallId, timeoutWithCall } from "../../../../shared/protocol/call-id.ts";
-import { DESTROY_SESSION_JSON } from "../../../../shared/protocol/lock-requests.ts";
+import { timeoutWithCall } from "../../../../shared/protocol/call-id.ts";
+import { creationCall, DESTROY_SESSION_JSON } from "../../../../shared/protocol/lock-requests.ts";
 import { VERBS } from "../../../../shared/store/commands/transaction.ts";
 import { withDirectory } from "../../storage/support.ts";
 import { Caller, UNKNOWN_SESSION } from "../consul/support.ts";
@@ -148,9 +148,10 @@ test("only a token with all rights may choose its session's id", async () => {
   const Txn = [{ KV: { Verb: "lock", Key: "app/a", Session: UNKNOWN_SESSION } }];
   const Acquire = { Session: UNKNOWN_SESSION, Until, FirstIndex: 1, Queue: "app/queue/", Txn };
   expect(await app.session({ Acquire })).not.toBe(UNKNOWN_SESSION);
-  expect(
-    (await app.put(`session/create?timeout=${timeoutWithCall(5_000, createCallId(Until))}`)).status,
-  ).toBe(400);
+  const call = creationCall({ ...Acquire, Until: Until + 1 });
+  const keyed = await app.put(`session/create?timeout=${timeoutWithCall(5_000, call)}`);
+  expect(keyed.status).toBe(200);
+  expect(keyed.text).not.toContain(UNKNOWN_SESSION);
   expect(await admin.session({ Acquire })).toBe(UNKNOWN_SESSION);
 });
 
