@@ -14,7 +14,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 
-const flags: NodeFlags = { id: "A", port: "8000", host: "0.0.0.0", log: "text" };
+const flags: NodeFlags = { id: "A", port: "8000", log: "text" };
 const read = (changes: Partial<NodeFlags>, env: { RAFT_SECRET?: string } = {}) =>
   readProcessSettings({ ...flags, ...changes }, env);
 

@@ -1,7 +1,10 @@
+import { once } from "node:events";
 import { existsSync, writeFileSync } from "node:fs";
+import { request } from "node:http";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { readProcessSettings } from "../../../cli/node/process-settings.ts";
+import { PEER_PROTOCOL } from "../../../ec2-node/peers/peer-frames.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { readStartNodeOptions } from "../../../ec2-node/start-node-options.ts";
 import { createClient } from "../../../shared/client/client.ts";
@@ -61,6 +64,11 @@ test("a single node with tokens tells a joiner to set a secret, and needs it onc
     await using a = await startNode({ ...place(sandbox, "A"), token });
     const reply = await fetch(`${a.url}/appendEntries`, { method: "POST", body: "{}" });
     expect(await reply.json()).toMatchObject({ status: 403, code: "raft-routes-closed" });
+    const headers = { connection: "upgrade", upgrade: PEER_PROTOCOL };
+    const upgrade = request(`${a.url}/raft`, { agent: false, headers }).end();
+    const [declined] = await Promise.race([once(upgrade, "response"), once(upgrade, "upgrade")]);
+    declined.socket.destroy();
+    expect(declined.statusCode).toBe(405);
     await using _b = await start(a.url);
     await until("B is told", () => lines.some((line) => /refuses this node.*--secret-file/.test(line)));
   }

@@ -110,3 +110,9 @@ test.each([
 ])("the plain-text command response %i %j is classified as %s", (status, text, outcome) => {
   expect(readAnswer({ status, body: undefined, text }).outcome).toBe(outcome);
 });
+
+test("a protected node's refusal is quoted with its remedy", () => {
+  const detail = `node A is protected${", and more".repeat(20)}: restart it with --token-file`;
+  const body = { code: "protected", detail };
+  expect(readAnswer({ status: 403, body })).toMatchObject({ outcome: "failed", reason: detail });
+});
