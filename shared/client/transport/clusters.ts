@@ -12,13 +12,13 @@ type ResponseHead = Pick<Response, "status"> & { readonly headers: Pick<Headers,
 export class Clusters {
   /** True while a URL leads to a cluster that has never been the client's own. */
   hasConflict = false;
+  /** The time of the last successful call, by the wall clock, because the monotonic one may pause while the machine sleeps. */
+  reachedAt = 0;
   #own: string | null = null;
   /** The clusters that were replaced. Their nodes may outlive a restore, and count as being down. */
   readonly #former = new Set<string | null>();
   /** The cluster that each URL last named; null if it has responded without ever naming one, as nodes of 0.12 do. */
   readonly #named = new Map<string, string | null>();
-  /** By the wall clock, because the monotonic clock may pause while the machine sleeps. */
-  #reachedAt = 0;
 
   record(url: string, { status, headers }: ResponseHead): void {
     const id = headers.get(CLUSTER_HEADER);
@@ -29,17 +29,13 @@ export class Clusters {
     this.#named.set(url, id);
     if (id !== null && id !== this.#own) {
       const restoredAt = Date.now() - Number(headers.get(RESTORED_HEADER) ?? Number.NaN);
-      if (this.#own === null || before === this.#own || restoredAt >= this.#reachedAt) {
+      if (this.#own === null || before === this.#own || restoredAt >= this.reachedAt) {
         this.#former.add(this.#own);
         this.#own = id;
-        this.recordSuccess();
+        this.reachedAt = Date.now();
       }
     }
     this.#findConflict();
-  }
-
-  recordSuccess(): void {
-    this.#reachedAt = Date.now();
   }
 
   /** Forgets that `url` has led to another cluster, unless the probe's reply confirms it. */
@@ -57,7 +53,8 @@ export class Clusters {
 
   /** Whether the client has a cluster, and does not know that `url` leads to it. */
   isUnverified(url: string): boolean {
-    return this.#own !== null && (!this.#named.has(url) || this.isOther(url));
+    const id = this.#named.get(url);
+    return this.#own !== null && id !== null && id !== this.#own;
   }
 
   /** The error for a call that cannot use `url`. Only a conflict is permanent. */

@@ -476,7 +476,7 @@ describe("the queue's keys", () => {
     const exported = await get(other.list(""));
     await get(held.release());
     await get((await world.answer(call)).release());
-    for (const { key, value } of exported) await get(other.put(key, value));
+    for (const { key, value, flags } of exported) await get(other.put(key, value, { flags }));
     const lock = await get(client.tryLock("job"));
     expect(lock).not.toBeNull();
     await get(lock!.release());
