@@ -298,7 +298,7 @@ describe("response parsing", () => {
       { ok: false, ModifyIndex: 4, code: "cas-failed" },
       { ok: false, ModifyIndex: 3, code: "rolled-back" },
     ];
-    const operations: Operation[] = [{ put: "x", value: "5" }, { delete: "y", cas: 1 }, { delete: "z" }];
+    const operations: Operation[] = [{ put: "x", value: "5" }, { delete: "y", cas: 0 }, { delete: "z" }];
     const expected = [
       { ok: true, modifyIndex: 9 },
       { ok: false, modifyIndex: 4, code: "cas-failed" },
