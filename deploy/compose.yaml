@@ -20,6 +20,8 @@ x-settings: &settings
   RAFT_AUTO_JOIN: "1"
   # A request to a published port comes from the network's gateway, which a protected node would refuse.
   RAFT_HOST: 0.0.0.0
+  # `raft-lite backup` needs temporary space, and only the volume is writable.
+  TMPDIR: /data
 
 services:
   node1:

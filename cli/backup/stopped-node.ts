@@ -15,6 +15,7 @@ import { tableNames } from "../../shared/storage/table-schema.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { KEYS } from "../../shared/store/snapshot/state-copies.ts";
 import { warn } from "../../shared/text/warn.ts";
+import { writeCompactBackup } from "./compact-backup.ts";
 import type { OutputPipe } from "./pipes.ts";
 import { programState, programTables } from "./program-state.ts";
 import type { BackupSummary, BackupWriteOptions } from "./write-backup.ts";
@@ -47,17 +48,16 @@ export async function backUpDirectory(
     const standIn = isSql ? programTables(storage.sql) : programState;
     const applier = openApplier(storage, log, isStore ? store : standIn);
     if (isInstalling(storage.sql)) throw unknownTables(directory, undefinedTables(storage.sql));
-    const copy = applier.copyState()!;
     let keys: number | null = null;
     if (isStore) {
-      // Apply the remaining log entries in memory, only to count the keys. This does not change the backup, which holds the
-      // state copied above and the unapplied entries.
+      // Apply the remaining log entries in memory, only to count the keys. This does not change the copy, which holds the
+      // stored state and the unapplied entries.
       applyAll(log, applier);
       keys = 0;
       for (const _ of store.scanKeys("")) keys++;
     }
-    const read = () => readSnapshot({ storage, log, copy, withTail: true }, 0);
-    const { bytes } = await writeBackup(file, read, options);
+    const read = () => readSnapshot({ storage, log, copy: applier.copyState()!, withTail: true }, 0);
+    const { bytes } = await (isStore ? writeCompactBackup : writeBackup)(file, read, options);
     const summary = { keys, bytes, index: log.lastIndex, term: log.termAt(log.lastIndex) };
     await storage.close();
     return summary;

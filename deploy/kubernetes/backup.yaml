@@ -38,8 +38,12 @@ spec:
                   exec raft-lite backup "/backups/`date -u +%a`.backup" --force --url http://raft-lite:8000 --token-file $token
               volumeMounts:
                 - { name: backups, mountPath: /backups }
+                - { name: tmp, mountPath: /tmp }
                 - { name: credentials, mountPath: /etc/raft-lite, readOnly: true }
           volumes:
+            # Deleted values are removed from the backup here.
+            - name: tmp
+              emptyDir: {}
             - name: backups
               persistentVolumeClaim: { claimName: raft-lite-backups }
             - name: credentials

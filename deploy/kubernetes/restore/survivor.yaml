@@ -27,7 +27,11 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: backups, mountPath: /backups }
+            - { name: tmp, mountPath: /tmp }
       volumes:
+        # Deleted values are removed from the backup here.
+        - name: tmp
+          emptyDir: {}
         - name: data
           persistentVolumeClaim: { claimName: data-raft-lite-ORDINAL }
         - name: backups

@@ -1,0 +1,84 @@
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
+import { writeCompactBackup } from "../../../cli/backup/compact-backup.ts";
+import { fetchBackup } from "../../../cli/backup/fetch-backup.ts";
+import { restoreDirectory } from "../../../cli/backup/restore-directory.ts";
+import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
+import { startNode } from "../../../ec2-node/start-node.ts";
+import { createClient } from "../../../exports/client.ts";
+
+describe("a backup of the store", { tags: "long" }, () => {
+  const options = { replace: false };
+  const rowsAt = async (url: string) => (await fetch(`${url}/v1/kv/kept?recurse`)).json();
+  let root: string;
+  let node: Awaited<ReturnType<typeof startNode>>;
+  let rows: unknown;
+  let session: string;
+
+  beforeAll(async () => {
+    root = mkdtempSync(join(tmpdir(), "raft-lite-compact-"));
+    node = await startNode({ id: "A", port: 0, dataDir: join(root, "A") });
+    const client = createClient({ nodes: [node.url] });
+    const many = Array.from({ length: 5000 }, (_, at) => ({ put: `kept/${at}`, value: `value ${at}` }));
+    await client.batch([
+      { put: "batch", value: "OLD-batch" },
+      ...many.slice(0, 2500),
+      { put: "kept/empty", value: "" },
+    ]);
+    await client.batch(many.slice(2500));
+    for (const key of ["deleted", "kept/swapped", "kept/put", "tree/a"]) await client.put(key, `OLD-${key}`);
+    await client.command("GET deleted");
+    await client.command("CAS kept/swapped OLD-kept/swapped new");
+    await client.put("kept/put", "new");
+    for (const key of ["batch", "deleted", "tree/?recurse"])
+      await fetch(`${node.url}/v1/kv/${key}`, { method: "DELETE" });
+    session = (
+      (await (await fetch(`${node.url}/v1/session/create`, { method: "PUT" })).json()) as { ID: string }
+    ).ID;
+    rows = await rowsAt(node.url);
+  });
+  afterEach(() => {
+    vi.unstubAllEnvs();
+    vi.restoreAllMocks();
+  });
+  afterAll(async () => {
+    await node.stop();
+    rmSync(root, { recursive: true });
+  });
+
+  async function restoredText(name: string): Promise<string> {
+    const dataDir = join(root, `${name}-restored`);
+    await restoreDirectory(join(root, name), {
+      directory: dataDir,
+      id: "N",
+      address: "http://127.0.0.1:8000",
+    });
+    await using restored = await startNode({ id: "N", port: 0, dataDir });
+    expect(await rowsAt(restored.url)).toEqual(rows);
+    const text = readFileSync(join(root, name), "latin1");
+    expect(text.includes(session)).toBe(true);
+    return text;
+  }
+
+  test("holds no deleted or overwritten value, and restores the same keys", async () => {
+    await writeCompactBackup(join(root, "running"), () => fetchBackup(node.url, null), options);
+    expect((await restoredText("running")).match(/OLD-\w+/g)).toBeNull();
+  });
+
+  test("is a plain copy, with a warning, if there is no temporary space", async () => {
+    for (const name of ["TMPDIR", "TEMP"]) vi.stubEnv(name, join(root, "missing"));
+
+    const warned = vi.spyOn(console, "warn").mockReturnValue();
+    await writeCompactBackup(join(root, "plain"), () => fetchBackup(node.url, null), options);
+    expect(warned.mock.calls.join()).toMatch(/plain copy.*TMPDIR/);
+    expect((await restoredText("plain")).includes("OLD-deleted")).toBe(true);
+  });
+
+  test("of a stopped node holds no old value either", async () => {
+    await node.stop();
+    await backUpDirectory(join(root, "stopped"), join(root, "A"), options);
+    expect((await restoredText("stopped")).match(/OLD-\w+/g)).toBeNull();
+  });
+});
