@@ -1,6 +1,7 @@
 import { RaftLiteError } from "../errors.ts";
 import type { Command } from "../node/state-machine/command.ts";
 import type { MethodAnswer } from "../protocol/object-calls.ts";
+import { publicMessage } from "../protocol/program-failure.ts";
 import type { CallId } from "../storage/entry.ts";
 import type { MemberReply } from "./attempts.ts";
 
@@ -60,6 +61,6 @@ export function replyOf(answer: MemberAnswer): MemberReply<MemberAnswer> {
 
 export function valueOrThrow(answer: MemberAnswer): unknown {
   if (answer.error === undefined) return answer.value;
-  const { code, message, status, details } = answer.error;
-  throw new RaftLiteError(code, message, { status, details });
+  const { code, status, details } = answer.error;
+  throw new RaftLiteError(code, publicMessage(answer.error), { status, details });
 }

@@ -1,6 +1,7 @@
 import { RaftLiteError } from "../errors.ts";
 import { TIME_HEADER } from "../protocol/call-id.ts";
 import { problemText } from "../protocol/problem-text.ts";
+import { publicMessage, SEE_THE_LOG } from "../protocol/program-failure.ts";
 import { printable } from "../text/printable.ts";
 import { withRetryStatus } from "./consul/retry-status.ts";
 import type { HttpHost } from "./host.ts";
@@ -37,7 +38,10 @@ export function problemReply(
   moreHeaders: Readonly<Record<string, string>> = {},
 ): Response {
   const headers = { ...headersOf(error), ...moreHeaders };
-  return host.respond(problemText(error), { status: error.status, headers });
+  const { code, status, details } = error;
+  const message = publicMessage(error);
+  const shown = message === error.message ? error : new RaftLiteError(code, message, { status, details });
+  return host.respond(problemText(shown), { status, headers });
 }
 
 /** Builds the error response to a client's request. Clients that retry only after 500 get that status instead of 503. */
@@ -48,8 +52,7 @@ export function errorReply(host: HttpHost, request: HttpRequest, cause: unknown)
 /** The error that a client may see. For an unexpected error it says only that the cause is in the node's log. */
 export function publicError(cause: unknown): RaftLiteError {
   if (cause instanceof RaftLiteError) return cause;
-  const message = "unexpected error; see the node's log for details";
-  return new RaftLiteError("internal", message, { status: 500, cause });
+  return new RaftLiteError("internal", SEE_THE_LOG, { status: 500, cause });
 }
 
 /**

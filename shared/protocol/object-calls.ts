@@ -47,3 +47,6 @@ export type MethodRefusal = Pick<RaftLiteError, "code" | "message" | "status" | 
  * such as `no-leader`, are never sent in this form, because a retry may succeed.
  */
 export type MethodAnswer = { readonly result: unknown } | { readonly refusal: MethodRefusal };
+
+/** The close code of a watch socket whose authorization has expired. A new result is waiting, so the client reconnects at once. */
+export const REAUTHORIZE_CODE = 4401;

@@ -15,13 +15,14 @@ export interface Refusal {
   readonly details?: Readonly<Record<string, unknown>>;
 }
 
-const madeRefusals = new WeakSet<object>();
+/** The refusals that `refusal` has created, each with the cause of its error. */
+const madeRefusals = new WeakMap<object, unknown>();
 /** Results that have the fields of a refusal, but are ordinary results. */
 const lookalikes = new WeakSet<object>();
 
 export function refusal(error: RaftLiteError): Refusal {
   const made = { refused: error.code, message: error.message, status: error.status };
-  madeRefusals.add(made);
+  madeRefusals.set(made, error.cause);
   return made;
 }
 
@@ -36,6 +37,11 @@ export function isRefusal(result: unknown): result is Refusal {
 /** Whether `value` was created by `refusal`, compared by identity. */
 export function isMadeRefusal(value: unknown): boolean {
   return madeRefusals.has(value as object);
+}
+
+/** Returns the exception behind a refusal, for the node's log. It is no part of the result. */
+export function causeOf(made: Refusal): unknown {
+  return madeRefusals.get(made);
 }
 
 /** Marks `result`, by identity, as an ordinary result, even if it has the fields of a refusal. */

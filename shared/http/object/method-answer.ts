@@ -4,6 +4,7 @@ import { copyResult, MAX_RESULT_DEPTH } from "../../programs/define-state-machin
 import { TIME_HEADER } from "../../protocol/call-id.ts";
 import type { MethodAnswer, MethodRefusal } from "../../protocol/object-calls.ts";
 import { DIGEST_HEADER, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
+import { publicMessage, unloggedBugOf } from "../../protocol/program-failure.ts";
 import { hashText } from "../../raft/encoding.ts";
 import { crc32c } from "../../storage/crc32c.ts";
 import { printable } from "../../text/printable.ts";
@@ -22,12 +23,17 @@ export interface WatchMessage {
  * Runs a read method, and returns its result or its error as the client's answer. A failure of this node, such as being
  * unable to open its state, is thrown instead, so that the client retries on another node.
  */
-export function answerOfRead(read: () => unknown): MethodAnswer {
+export function answerOfRead(
+  read: () => unknown,
+  logBug: ((bug: unknown) => void) | undefined,
+): MethodAnswer {
   try {
     return { result: read() };
   } catch (error) {
-    if (isReadRefusal(error)) return answerOfReadRefusal(error);
-    throw error;
+    if (!isReadRefusal(error)) throw error;
+    const bug = unloggedBugOf(error);
+    if (bug !== undefined) logBug?.(bug);
+    return answerOfReadRefusal(error);
   }
 }
 
@@ -65,8 +71,11 @@ export function answerOfRefusal(
   throw withLogTime(new RaftLiteError(code, message, { status, details }), time);
 }
 
+/** Encodes an answer for a remote caller. */
 export function typedText(answer: MethodAnswer): string {
-  return [...new StateWriter(true, [], MAX_RESULT_DEPTH + 2).write(answer)].join("");
+  const shown =
+    "refusal" in answer ? { refusal: { ...answer.refusal, message: publicMessage(answer.refusal) } } : answer;
+  return [...new StateWriter(true, [], MAX_RESULT_DEPTH + 2).write(shown)].join("");
 }
 
 /**

@@ -1,9 +1,11 @@
+import type { Refusal } from "../../protocol/refusal.ts";
+import { causeOf, isRefusal } from "../../protocol/refusal.ts";
 import { knowsLevel, LEVEL_WITH_CHANGES, LEVEL_WITH_EXPIRY } from "../../raft/level.ts";
 import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
 import type { Admission, UnappliedCommand } from "../../storage/admission.ts";
 import { DELETION_SCHEMA } from "../../storage/deletion.ts";
 import type { Payload } from "../../storage/entry.ts";
-import { callOf } from "../../storage/entry.ts";
+import { CHANGE_SCHEMA, callOf } from "../../storage/entry.ts";
 import type { KeyRange } from "../../storage/expiries.ts";
 import type { Uses } from "../context/node-context.ts";
 import type { Peers } from "../peers/peers.ts";
@@ -239,6 +241,12 @@ export class CommandAppender {
     if (!isPlenty && !(diskQuota.fits(bytes, true) && deletes())) return false;
     diskQuota.take(bytes);
     return true;
+  }
+
+  /** Logs the exception of a command that failed when it was applied. An object's leader logs it when it runs the handler. */
+  reportFailure(command: Payload, result: Refusal): void {
+    if (command.schema !== CHANGE_SCHEMA && isRefusal(result))
+      this.#reportBug(command, causeOf(result) ?? result.message);
   }
 
   #reportBug({ schema, bytes }: Payload, bug: unknown): void {

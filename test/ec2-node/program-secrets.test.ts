@@ -1,0 +1,97 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, describe, expect, test } from "vitest";
+import { startNode } from "../../ec2-node/start-node.ts";
+import { connect } from "../../shared/client/object/connect.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { defineStateMachine } from "../../shared/programs/define-state-machine.ts";
+import { defineObject } from "../../shared/programs/objects/define-object.ts";
+import { createCallId } from "../../shared/protocol/call-id.ts";
+
+const root = mkdtempSync(join(tmpdir(), "raft-lite-secrets-"));
+afterAll(() => rmSync(root, { recursive: true }));
+
+type State = { key: string };
+const program = {
+  initial: (): State => ({ key: "private" }),
+  commands: {
+    fail: (state: State) => BigInt(state.key),
+    refuse(_: State, _password: string) {
+      throw new RaftLiteError("denied", "wrong password");
+    },
+  },
+  reads: { broken: (state: State) => BigInt(state.key) },
+};
+
+async function start(stateMachine: StateMachine) {
+  const lines: string[] = [];
+  const dataDir = mkdtempSync(join(root, "A"));
+  const node = await startNode({
+    id: "A",
+    port: 0,
+    dataDir,
+    stateMachine,
+    log: (line) => void lines.push(line),
+  });
+  return { node, lines };
+}
+
+const HIDDEN = "unexpected error; see the node's log for details";
+
+describe("what a program's callers see", { tags: "long" }, () => {
+  test("an exception in a `defineStateMachine` handler is only in the log, also after a retry", async () => {
+    const machine = defineStateMachine(program);
+    const { node, lines } = await start(machine.create());
+    await using _ = node;
+    const headers = { "idempotency-key": createCallId(Date.now() + 30_000).id };
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const reply = await fetch(`${node.url}/command`, {
+        method: "POST",
+        headers,
+        body: '{"command":"fail"}',
+      });
+      const text = await reply.text();
+      expect(JSON.parse(text)).toMatchObject({ code: "command-failed", detail: HIDDEN });
+      expect(text).not.toContain("private");
+    }
+    expect(lines.filter((line) => /fail failed: .*private.* at /.test(line))).toHaveLength(1);
+    await expect(node.execute(machine.commands.fail())).rejects.toThrow("private");
+  });
+
+  test("an object hides exceptions and arguments, but not a RaftLiteError", async () => {
+    const object = defineObject({ ...program, remote: true });
+    const { node, lines } = await start(object.create());
+    await using _ = node;
+    const handle = connect<typeof object>({ nodes: [node.url] });
+    await expect(handle.refuse("hunter2")).rejects.toThrow("wrong password");
+    for (const method of ["fail", "broken"] as const) {
+      await expect(handle[method]()).rejects.toThrow(HIDDEN);
+      const reply = await fetch(`${node.url}/v1/object/${method}`, { method: "POST" });
+      expect(await reply.json()).toMatchObject({ detail: HIDDEN });
+    }
+    expect(lines.filter((line) => line.includes("private"))).toHaveLength(4);
+    for (const path of ["/status", "/v1/backup"]) {
+      const text = await (await fetch(node.url + path)).text();
+      expect(text).toContain("refuse");
+      expect(text).not.toContain("hunter2");
+    }
+    expect(lines.join()).not.toContain("hunter2");
+  });
+
+  test("a handler's random numbers come from an entry with 128 random bits", async () => {
+    const links = defineStateMachine({ initial: () => ({}), commands: { issue: () => crypto.randomUUID() } });
+    const machine = links.create();
+    const apply = machine.apply.bind(machine);
+    const origins = new Set<string | undefined>();
+    machine.apply = (entry) => {
+      origins.add(entry.data.origin?.node);
+      return apply(entry);
+    };
+    await using node = (await start(machine)).node;
+    await node.execute(links.commands.issue());
+    await fetch(`${node.url}/command`, { method: "POST", body: '{"command":"issue"}' });
+    expect([...origins]).toEqual(Array(2).fill(expect.stringMatching(/[0-9a-f]{32}$/)));
+  });
+});
