@@ -16,7 +16,7 @@ function workerUnder(settings: Settings) {
       return new Response("answered");
     },
   };
-  const worker = createRaftWorker();
+  const worker = createRaftWorker({ authorize: () => true });
   const env = { ...settings, RAFT: { getByName: () => object } };
   const ask = (url: string, headers: Record<string, string> = {}, method = "POST") =>
     worker.fetch(new Request(url, { method, headers: { host: new URL(url).host, ...headers } }), env);

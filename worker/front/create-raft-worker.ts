@@ -29,6 +29,13 @@ export interface RaftWorkerOptions<Binding extends string = string> {
    * picks a node for `/tally`, as it does for `/status`. Other custom routes need a node's name in the path: `/A/tally`.
    */
   readonly routes?: readonly string[] | undefined;
+  /**
+   * Decides whether an HTTP request is served. `fetch` responds with 403 `forbidden` if it returns false or a `Response` that
+   * is not `ok`. It may read the body only from a clone. It is not called for `/health`, `/metrics`, peer routes, requests
+   * with the cluster's secret, or `call`. If RAFT_TOKEN is set, a request needs the token too. With neither, the Worker
+   * responds with 403 `protected` under a public host name; `() => true` serves everyone.
+   */
+  readonly authorize?: ((request: Request) => boolean | Response | Promise<boolean | Response>) | undefined;
 }
 
 export interface MethodOptions {
@@ -74,11 +81,13 @@ const retry = { maxRetries: 1, timeoutMs: 2000 };
 export function createRaftWorker<const Binding extends string = typeof DEFAULT_BINDING>(
   options: RaftWorkerOptions<Binding> = {},
 ): RaftWorker<Binding> {
-  const { binding = DEFAULT_BINDING, path = "", routes = [] } = options;
+  const { binding = DEFAULT_BINDING, path = "", routes = [], authorize } = options;
   refuseStrayCredentials(options, [], CREDENTIALS_ADVICE);
   checkBinding(binding);
   checkPath(path);
   checkRoutes(routes);
+  if (authorize !== undefined && typeof authorize !== "function")
+    throw usageError("authorize must be a function");
   const fronts = new WeakMap<Environment, Front | RaftLiteError>();
 
   /** Returns the `Front` (request router) for the current settings. All requests share it, because it remembers the leader. */
@@ -99,7 +108,7 @@ export function createRaftWorker<const Binding extends string = typeof DEFAULT_B
         : askElsewhere(node.url, request);
     const askLeader = (node: ConfiguredNode) =>
       (stubOf(durableObjects, node) as PlatformStub & LeaderSource).raftLeader();
-    return new Front(config, call, { path, routes }, askLeader);
+    return new Front(config, call, { path, routes, authorize }, askLeader);
   }
 
   return {

@@ -46,3 +46,6 @@ export const MEMBER_WAITS = 1000;
 
 /** A member compacts its log sooner than a standalone node, because it starts, and so reads that log, for most requests. */
 export const MEMBER_COMPACTION_ENTRIES = 250;
+
+/** How long a watch socket delivers results after `authorize` was called: a minute, less a margin for clock skew. */
+export const AUTHORIZED_MS = 55_000;

@@ -12,7 +12,15 @@ import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { drain, drainingHost } from "../http/drain.ts";
 import { CALL_HEADER, PATH_HEADER, WATCH_HEADER } from "../http/headers.ts";
 import { bare, discard, readReply } from "../http/replies.ts";
-import { ACKS_PARAMETER, isRead, WATCH_PATH, waitOf, withParameters } from "../http/requests.ts";
+import type { WatchTerms } from "../http/requests.ts";
+import {
+  ACKS_PARAMETER,
+  isRead,
+  VALID_UNTIL_PARAMETER,
+  WATCH_PATH,
+  waitOf,
+  withParameters,
+} from "../http/requests.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import type { GroupTarget } from "./handle.ts";
 
@@ -58,11 +66,13 @@ export async function forwardToGroup(target: GroupTarget, request: Request, base
 export function openWatch(
   { name, stubs, failover }: GroupTarget,
   watched: string,
-  hasAcks = false,
+  { hasAcks, validUntil }: WatchTerms = { hasAcks: false },
 ): Promise<Response> {
   const headers = { upgrade: "websocket", [WATCH_HEADER]: watched };
   const send = async ({ member, timeoutMs, signal }: MemberAttempt) => {
-    const query = `timeout=${timeoutMs}ms${hasAcks ? `&${ACKS_PARAMETER}=1` : ""}`;
+    const query = new URLSearchParams({ timeout: `${timeoutMs}ms` });
+    if (hasAcks) query.set(ACKS_PARAMETER, "1");
+    if (validUntil !== undefined) query.set(VALID_UNTIL_PARAMETER, String(validUntil));
     const asked = new Request(`http://member${WATCH_PATH}?${query}`, { headers, signal });
     return await readReply(await stubs.stubOf(member).fetch(asked));
   };

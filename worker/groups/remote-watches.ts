@@ -57,11 +57,12 @@ export async function openRemoteSocket(
   target: GroupTarget,
   read: string,
   request: Request,
+  validUntil: number | undefined,
 ): Promise<Response> {
   checkMethod(machine, read, true);
   const argument = parseSocketArgument(read, request);
   const hasAcks = protocolsOf(request).includes(ACKS_PROTOCOL);
-  const reply = await openWatch(target, watchedText(machine, read, argument, true), hasAcks);
+  const reply = await openWatch(target, watchedText(machine, read, argument, true), { hasAcks, validUntil });
   if (reply.status === 101 && protocolsOf(request).includes(SOCKET_PROTOCOL))
     reply.headers.set(PROTOCOL_HEADER, SOCKET_PROTOCOL);
   return reply;

@@ -18,6 +18,15 @@ export function isForChanges(request: Request): boolean {
 export const WATCH_PATH = "/raft/watch";
 /** A query parameter of that path, set if the client acknowledges its messages. */
 export const ACKS_PARAMETER = "acks";
+/** A query parameter of that path, which holds `WatchTerms.validUntil`. */
+export const VALID_UNTIL_PARAMETER = "valid-until";
+
+/** What the Worker tells a member about a watch socket. */
+export interface WatchTerms {
+  readonly hasAcks: boolean;
+  /** When the watcher must be authorized again, in milliseconds since the epoch. undefined: never. */
+  readonly validUntil?: number | undefined;
+}
 
 export function isForWatch(request: Request): boolean {
   return new URL(request.url).pathname === WATCH_PATH;

@@ -1,8 +1,8 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { socketProtocols } from "../../../shared/client/object/socket.ts";
 import { CLIENT_BODY_LIMIT_BYTES } from "../../../shared/http/limits.ts";
 import { defineObject } from "../../../shared/programs/objects/define-object.ts";
-import { TYPED_VALUE_TYPE } from "../../../shared/protocol/object-calls.ts";
+import { REAUTHORIZE_CODE, TYPED_VALUE_TYPE } from "../../../shared/protocol/object-calls.ts";
 import { stateFromText, stateToText } from "../../../shared/util/state-text.ts";
 import type { AuthorizeGroup } from "../../../worker/groups/group-front.ts";
 import { WATCH_HEADER } from "../../../worker/http/headers.ts";
@@ -238,4 +238,62 @@ describe("an `authorize` that reads the body", () => {
     const request = new Request(`${ORIGIN}/g/room/v1/object/read`, { method: "POST", body: ANN });
     expect((await open((given) => given === request).stage.groups.fetch(request)).status).toBe(200);
   });
+});
+
+const room = defineObject({
+  remote: true,
+  initial: () => ({ last: "" }),
+  commands: {
+    say(state, text: string) {
+      state.last = text;
+    },
+    count: (state) => BigInt(state.last),
+  },
+  reads: { last: (state) => state.last, number: (state) => BigInt(state.last) },
+});
+
+it.each([
+  ["closes", () => true, [REAUTHORIZE_CODE]],
+  ["keeps", undefined, [expect.stringContaining("late")]],
+])("a result %s a socket that is a minute old, depending on `authorize`", async (_, authorize, expected) => {
+  const stage = new Stage({ machine: room, authorize });
+  const url = `${ORIGIN}/g/room/v1/object/last?argument=`;
+  const socket = (await stage.groups.fetch(new Request(url, { headers: UPGRADE }))).webSocket!;
+  const heard: unknown[] = [];
+  socket.addEventListener("message", ({ data }) => void heard.push(data));
+  socket.addEventListener("close", ({ code }) => void heard.push(code));
+  socket.accept();
+  await stage.groups.getByName("room").say("early");
+  await until("the second result arrives", () => heard.length === 2);
+  const now = Date.now;
+  const clock = vi.spyOn(Date, "now").mockImplementation(() => now() + 60_000);
+  try {
+    await stage.groups.getByName("room").say("late");
+    await until("the socket reacts", () => heard.length === 3);
+  } finally {
+    clock.mockRestore();
+  }
+  expect(heard.slice(2)).toEqual(expected);
+});
+
+it("a group's callers do not get the text of an exception, and its log does", async () => {
+  const logged = vi.spyOn(console, "error").mockImplementation(() => undefined);
+  const stage = new Stage({ machine: room });
+  const handle = stage.groups.getByName("room");
+  await handle.say("private");
+  for (const method of ["count", "number"] as const) {
+    await expect(handle[method]()).rejects.toThrow(/^unexpected error; see the node's log/);
+    const { text } = await stage.ask(`/g/room/v1/object/${method}`, { method: "POST" });
+    expect(text).toContain("see the node's log");
+    expect(text).not.toContain("private");
+  }
+  for (const read of [
+    () => handle.number(),
+    () => stage.ask("/g/room/v1/object/number", { method: "POST" }),
+  ]) {
+    logged.mockClear();
+    await read().catch(() => undefined);
+    expect(logged.mock.calls.join()).toContain("Cannot convert private");
+  }
+  logged.mockRestore();
 });

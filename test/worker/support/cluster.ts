@@ -23,7 +23,7 @@ export const testEnv = env as unknown as TestEnv;
 export const ids = ["A", "B", "C"] as const;
 export type Id = (typeof ids)[number];
 
-export const ORIGIN = "http://edge.example:8787";
+export const ORIGIN = "http://example.com:8787";
 
 export interface Reply {
   readonly status: number;

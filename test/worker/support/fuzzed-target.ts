@@ -6,7 +6,7 @@ import type { Pending, Target } from "../../verification/fuzz/portable/target.ts
 
 export const SECRET = "s3cret";
 
-const ORIGIN = "http://edge.example";
+const ORIGIN = "http://example.com";
 const OPEN = "open";
 
 /** Returns the names of a cluster's Durable Objects. Each name encodes the cluster, its nodes and its token. */
