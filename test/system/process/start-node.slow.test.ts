@@ -148,7 +148,7 @@ describe("a node embedded with `startNode`", () => {
     const failed = {
       code: "command-failed",
       outcome: "applied",
-      message: expect.stringContaining("a fault"),
+      message: expect.stringContaining("see the node's log"),
     };
     await expect(client.command("fail")).rejects.toMatchObject(failed);
     await expect(client.command("refuse")).rejects.toMatchObject({ code: "sold-out", outcome: "applied" });
