@@ -6,7 +6,14 @@ import type { Bundle } from "../bundle/load-bundle.ts";
 import type { FoundResources } from "../plan/model.ts";
 import type { NodeName } from "../plan/names.ts";
 import { CLUSTER_TAG, NODE_TAG } from "../plan/names.ts";
-import type { VerifiedBackup } from "../preflight/verify-backup.ts";
+
+export interface VerifiedBackup {
+  readonly file: string;
+  readonly bytes: Uint8Array;
+  /** 64 hexadecimal digits. */
+  readonly sha256: string;
+  readonly keys: number;
+}
 
 /** What the steps of a plan share. */
 export interface ApplyContext {

@@ -1,13 +1,12 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { applyStep } from "../apply/apply.ts";
-import type { ApplyContext } from "../apply/work.ts";
+import type { ApplyContext, VerifiedBackup } from "../apply/work.ts";
 import { Account } from "../aws/account.ts";
 import { discover } from "../aws/discover.ts";
 import type { DeployedCluster, FoundResources } from "../plan/model.ts";
 import type { DeployStep } from "../plan/steps.ts";
 import { stepText } from "../plan/steps.ts";
 import { storedAdminToken } from "../plan/tokens.ts";
-import type { VerifiedBackup } from "../preflight/verify-backup.ts";
 import { TaskDisplay } from "./progress.ts";
 import type { Tools } from "./tools.ts";
 

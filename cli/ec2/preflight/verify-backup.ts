@@ -7,14 +7,7 @@ import { isReadOnce } from "../../backup/pipes.ts";
 import { restoreDirectory } from "../../backup/restore-directory.ts";
 import { inScratchDirectory } from "../../backup/unfinished.ts";
 import { quoted } from "../../support/terminal/shell-text.ts";
-
-export interface VerifiedBackup {
-  readonly file: string;
-  readonly bytes: Uint8Array;
-  /** 64 hexadecimal digits. */
-  readonly sha256: string;
-  readonly keys: number;
-}
+import type { VerifiedBackup } from "../apply/work.ts";
 
 /** Reads the file of `up --restore`. It is restored on this machine first, so that an instance never meets a bad one. */
 export async function verifyBackup(file: string): Promise<VerifiedBackup> {

@@ -1,5 +1,4 @@
 import { crc32cOfBody } from "../../storage/crc32c.ts";
-import type { RequestOptions } from "../api.ts";
 
 /**
  * A fingerprint tells a retry from another write under the same call id. The node that accepts a write computes it, because the
@@ -18,7 +17,11 @@ export function fingerprintOf(schema: number, bytes: Uint8Array): number {
 }
 
 /** Identifies a write by `text`, which its client has sent. For routes whose command depends on more than the request. */
-export function sentAs(options: RequestOptions, schema: number, text: string): RequestOptions {
+export function sentAs<Options extends { readonly call?: object | undefined }>(
+  options: Options,
+  schema: number,
+  text: string,
+): Options {
   if (options.call === undefined) return options;
   return {
     ...options,

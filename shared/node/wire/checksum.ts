@@ -1,5 +1,4 @@
 import { crc32 } from "../../util/crc32.ts";
-import type { NodeTrace } from "../observe/events.ts";
 import { badMessage } from "./fields.ts";
 
 /**
@@ -69,11 +68,7 @@ function checksumAround(bytes: Uint8Array, at: number): number {
   return crc32(bytes.subarray(at + PACKED_BYTES), crc32(bytes.subarray(0, at), 0));
 }
 
-/** Returns the event to report if a decoder has thrown `error` for a wrong checksum, and otherwise null. */
-export function alterationOf(error: unknown, address: string | null): NodeTrace | null {
-  if (!(error instanceof Error) || error.message !== ALTERED) return null;
-  const message =
-    `Warning: dropped a message from ${address ?? "a peer"} that does not match its checksum. ` +
-    "If this repeats, check the network hardware and proxies between the nodes";
-  return { type: "refused", peer: null, address, code: "bad-message", message };
+/** Whether a decoder has thrown `error` for a wrong checksum. */
+export function isAltered(error: unknown): boolean {
+  return error instanceof Error && error.message === ALTERED;
 }

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import { LogStore } from "../../../shared/storage/log-store.ts";
+import { withoutChecksum } from "../../support/virtual/by-hand.ts";
 import type { Machine } from "../../support/virtual/machine.ts";
 import { addressOf } from "../../support/virtual/machine.ts";
 import { join, remove, untilVoters } from "../../support/virtual/members.ts";
@@ -74,7 +75,7 @@ test("a node whose cluster id has just committed discards a queued bootstrap ent
   const messages = [{ ...append, leaderCommit: 0, heartbeatMs: 100, round: 1, logClusterId: "CDE" }];
   const lastCalls = new Map<Machine, object>();
   world.fate = ({ from, body }, to) => {
-    if (to === D) lastCalls.set(from, JSON.parse(body));
+    if (to === D) lastCalls.set(from, JSON.parse(withoutChecksum(body)));
     const isBetween = (...some: readonly (Machine | undefined)[]) => some.includes(from) && some.includes(to);
     return isBetween(A, B, C) || (isBetween(D, E) && !body.includes("RequestVote"))
       ? "arrives"

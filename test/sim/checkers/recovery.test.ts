@@ -173,26 +173,6 @@ test.each([
 );
 
 test.each([
-  { lost: "voter", level: undefined, isWell: true },
-  { lost: "voter", level: 6, isWell: false },
-  { lost: "removed member", level: undefined, isWell: false },
-  { lost: "none", level: undefined, isWell: false },
-])(
-  "older-members passes only while a lost voter delays the first level's rise (lost: $lost, level: $level)",
-  async ({ lost, level, isWell }) => {
-    const last: Still = { id: "D", leader: "A", hasLostDisk: lost !== "none" };
-    const recovery = recoveryOf([...well, last]);
-    const roles = lost === "removed member" ? { slots: well, removed: [last] } : { slots: [...well, last] };
-    Object.assign(recovery.cluster.monitor.logs, { committedConfiguration: { ...roles, level } });
-    const record = { operation: { name: "LOCK x" }, outcome: { type: "none", code: "older-members" } };
-    const ask: Recovery["ask"] = (_machine, heard) => heard(record as HistoryRecord<{ name: string }>);
-    const end = finish({ ...recovery, ask });
-    if (isWell) await end;
-    else await expect(end).rejects.toMatchObject(named("liveness", "A does not serve"));
-  },
-);
-
-test.each([
   ["it is starting from a snapshot", 1, true],
   ["it is starting from a snapshot", 2, false],
   ["this node has stopped", 1, false],

@@ -1,12 +1,12 @@
 import type { Uses } from "../../context/node-context.ts";
 import type { ExchangeBody, SendQueue, TransportReply } from "../../ports.ts";
 import { TransportError } from "../../ports.ts";
-import { alterationOf } from "../../wire/checksum.ts";
 import type { ExchangeHead, ExchangeResponse, NodeMessage, RequestHead } from "../../wire/messages.ts";
 import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
 import { KnownHeads, packExchange, unpackResponse } from "../../wire/wire-packed.ts";
 import type { PeerHealth, RpcFailure } from "../health/peer-health.ts";
 import { errorCodeOf, failureOfError, failureOfReply } from "../health/peer-health.ts";
+import { alterationOf } from "./alteration.ts";
 import { hasPayload } from "./peer-link.ts";
 import type { PartContext } from "./rpc-parts.ts";
 import { PartSender } from "./rpc-parts.ts";
