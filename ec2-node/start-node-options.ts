@@ -182,6 +182,13 @@ const TIMINGS: KnownOptions<Timings> = {
   electionTimeoutMaxMs: true,
   waitsToFound: false,
 };
+/** The options that are lists, each with an example item. */
+const LIST_ITEMS = {
+  peers: "B=HOST:PORT",
+  join: "HOST:PORT",
+  allowOrigins: "https://tools.example",
+  hostNames: "raft.example",
+} as const;
 const HINTS: readonly OptionHint[] = [
   [/token|secret|tls/, "it would not protect anything; use secret, token or tls"],
   [/peer|^(nodes|members|cluster|seeds)/, 'use peers: ["ID=HOST:PORT"]'],
@@ -199,7 +206,8 @@ export function readStartNodeOptions(
     optionsProblem("timings", options.timings ?? {}, TIMINGS);
   if (unknown !== null) throw usageError(unknown);
   const { id, dataDir, secret, token, tls } = options;
-  const problem = typeof id === "string" ? nodeIdProblem(id) : "is not a string";
+  if (typeof id !== "string") throw usageError('id must be a string, such as "A"');
+  const problem = nodeIdProblem(id);
   if (problem !== null) throw usageError(`id: "${id}" ${problem}`);
   if (typeof dataDir !== "string" || dataDir === "") {
     throw usageError("dataDir must be the path of this node's data directory");
@@ -208,6 +216,7 @@ export function readStartNodeOptions(
   if (trace === "" || (typeof trace !== "string" && trace !== false)) {
     throw usageError("trace must be the path of a directory for this node's recordings, or false");
   }
+  checkLists(options);
   if (tls !== undefined) checkTls(tls);
   for (const [name, path] of Object.entries({ dataDir, trace, ...tls }))
     if (typeof path === "string") checkPath(name, path);
@@ -253,6 +262,14 @@ export function readStartNodeOptions(
   return settings;
 }
 
+function checkLists(options: Pick<StartNodeOptions, keyof typeof LIST_ITEMS>): void {
+  for (const [name, item] of Object.entries(LIST_ITEMS)) {
+    const list: unknown = options[name as keyof typeof LIST_ITEMS] || [];
+    if (!Array.isArray(list) || list.some((one) => typeof one !== "string"))
+      throw usageError(`${name} must be an array of strings, such as ["${item}"]`);
+  }
+}
+
 /** Validates the TLS options. An unknown option is rejected, because a misspelt `caFile` would leave the Raft routes open. */
 function checkTls(tls: TlsSettings): void {
   const { certFile, keyFile, caFile = "", optional = false, ...unknown } = { ...tls };
@@ -288,5 +305,6 @@ function readTimings({
 
 function whole(name: string, value: number, min: number, max: number): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;
+  if (typeof value === "string") throw usageError(`${name}: "${value}" is a string; pass a number`);
   throw usageError(`${name}: ${value} is not a whole number from ${min} to ${max}`);
 }

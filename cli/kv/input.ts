@@ -28,7 +28,8 @@ export async function readInput(file: string, maxBytes: number): Promise<Uint8Ar
     }
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
-    const reason = REASONS.get(code) ?? message;
+    const advice = code === "ENOENT" && file.startsWith("@") ? "; write the file's name without @" : "";
+    const reason = (REASONS.get(code) ?? message) + advice;
     throw new RaftLiteError("file-unreadable", `cannot read ${inputName(file)}: ${reason}`, { cause });
   }
   return Buffer.concat(chunks);

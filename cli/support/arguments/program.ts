@@ -19,6 +19,8 @@ const WRONG_USAGE = 2;
 /** How long to wait for output to drain before the process exits. Writes to pipes are asynchronous. */
 const FLUSH_WITHIN_MS = 500;
 const HYPHEN_ADVICE = "put -- before an argument that begins with a hyphen";
+/** The flags with which the programs of other stores choose a server, as commander quotes them. */
+const ADDRESS_FLAG = /'--?(endpoints?|http-addr|addr|address|host|port|server|nodes?)(=.*)?'/;
 
 /** Runs this process's command line and ends the process with its exit code. */
 export async function runProgram(commands: readonly Command[]): Promise<never> {
@@ -117,11 +119,20 @@ function withAdvice(text: string, line: TypedLine, program: string): string {
   const meant = meantBy(line);
   if (meant !== undefined)
     return `${text.replace(/\(Did you mean .*\n$/, "")}(Did you mean ${program} ${meant}?)\n`;
+  const { command } = line;
+  if (text.includes("too many arguments") && takes(command, "value"))
+    return `${text}(put quotes around a value that contains spaces)\n`;
+  if (/missing required argument|too many arguments/.test(text))
+    return `${text}(usage: ${[program, ...pathOf(command), command.usage()].join(" ")})\n`;
+  if (/unknown command '(txn|batch|multi)'/.test(text))
+    return `${text}(for a transaction, use PUT /v1/txn or the client's txn)\n`;
   if (!text.includes("unknown option")) return text;
-  if (/'--token(=.*)?'/.test(text) && hasOption(line.command, "--token-file"))
+  if (/'--token(=.*)?'/.test(text) && hasOption(command, "--token-file"))
     return "error: unknown option '--token'; put the token in a file, and pass --token-file FILE\n";
-  const mayBeValue = takes(line.command, "key", "prefix", "command");
-  return mayBeValue ? `${text}(${HYPHEN_ADVICE})\n` : text;
+  const mayBeValue = takes(command, "key", "prefix", "command");
+  const isAddress = ADDRESS_FLAG.test(text) && hasOption(command, "--url");
+  const error = isAddress ? `${text.split("\n")[0]}; to choose the cluster, pass --url URL\n` : text;
+  return mayBeValue ? `${error}(${HYPHEN_ADVICE})\n` : error;
 }
 
 /** Prefixes commander's error with this program's name, and escapes control characters, because the message quotes user input. */

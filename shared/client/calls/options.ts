@@ -11,7 +11,10 @@ const RECURSIVE = /recurs|prefix/;
 
 const HINTS: readonly OptionHint[] = [
   [/^(url|host|addr|endpoint|server|node|port|peer|base)/, 'use nodes: ["http://HOST:PORT"]', "nodes"],
+  [/^keys?$/, 'to watch one key, call watch("KEY")', "prefix"],
   [/^ca$/, "import from raft-lite/client/node"],
+  [/^(no)?wait|block|^try/, "call tryLock to avoid waiting, or limit the wait with timeoutMs", "holder"],
+  [/consisten|serializ|eventual/, "reads are linearizable unless you pass stale: true", "stale"],
   [/^(acquire|release|session)$/, "use lock(name), or the txn verbs lock, unlock and check-session"],
   [EXPIRY, "use expireInMs, in milliseconds", "expireInMs"],
   [EXPIRY, "use ttlMs, in milliseconds", "ttlMs"],
@@ -35,6 +38,15 @@ const HINTS: readonly OptionHint[] = [
   ],
 ];
 
+/** The right form for a callback that is passed in place of options, by method. */
+const CALLBACK_ADVICE: ReadonlyMap<string, string> = new Map([
+  ["watch", "iterate over its result with for await"],
+  ["changes", "iterate over its result with for await"],
+  ["scan", "iterate over its result with for await"],
+  ["lock", "to run a function under the lock, call elect(name, callback)"],
+  ["tryLock", "to run a function under the lock, call elect(name, callback)"],
+]);
+
 /**
  * Throws ClientError unless `given` is an object whose options are all `known`. `cas: undefined` is refused everywhere, because
  * `{ cas: entry?.modifyIndex }` would make the write of a missing key unconditional.
@@ -46,7 +58,10 @@ export function checkOptions(
   code: ErrorCode = "bad-guard",
 ): void {
   const problem = optionsProblem(place, given, known, HINTS);
-  if (problem !== null) throw badInput(code, problem);
+  if (problem !== null) {
+    const advice = typeof given === "function" ? CALLBACK_ADVICE.get(place) : undefined;
+    throw badInput(code, advice === undefined ? problem : `${problem}; ${advice}`);
+  }
   if (!("cas" in (given as object)) || (given as { cas: unknown }).cas !== undefined) return;
   const where = known.cas ? "" : `, and ${place} takes none`;
   throw badInput("bad-cas", `cas is undefined${where}; for a missing key, pass 0`);

@@ -9,6 +9,8 @@ import { putRequest } from "../kv/kv-parameters.ts";
 import { indexHeaders, kvReply } from "../kv/kv-reply.ts";
 import { badParameter, parameter } from "../parameters.ts";
 
+const SESSION_ADVICE = "pass the ID of a live session, from PUT /v1/session/create";
+
 /**
  * PUT /v1/kv/KEY with `?acquire`, `?release` or `?cas`, run as a one-step transaction. The response to an acquisition
  * carries the fencing token. Reads never return the token: a former holder could otherwise read its successor's token, and
@@ -28,7 +30,7 @@ export function conditionalPutRoute(context: HttpContext): RouteHandler {
     const { errors, token } = result as TransactionResult;
     const [error] = errors;
     if (error?.code === "invalid-session")
-      throw httpError(500, error.code, error.message, { outcome: "none" });
+      throw httpError(500, error.code, `${error.message}; ${SESSION_ADVICE}`, { outcome: "none" });
     if (token === undefined) return kvReply(context, String(error === undefined));
     return kvReply(context, "true", { ...indexHeaders(token), "raft-lock-token": String(token) });
   });
@@ -40,6 +42,6 @@ function conditionOf(request: RoutedRequest): Pick<TransactionStep, "verb" | "se
   if (given.length > 1) throw badParameter(name, `Conflicting flags: ${given.join(" and ")}`);
   if (name === "cas") return { verb: "cas", session: "" };
   const session = parameter(request, name)!.slice(0, 64).toWellFormed().toLowerCase();
-  if (session === "") throw httpError(500, "invalid-session", "missing session");
+  if (session === "") throw httpError(500, "invalid-session", `missing session; ${SESSION_ADVICE}`);
   return { verb: name === "acquire" ? "lock" : "unlock", session };
 }

@@ -28,7 +28,7 @@ export const PUT: WriteForm = {
   names: ["cas", "flags", "expire-in", "acquire", "release"],
   advice:
     "a put accepts ?cas=INDEX (0 if the key must not exist), ?expire-in=5m, ?flags=N, ?acquire=SESSION, " +
-    "?release=SESSION and ?timeout=5s",
+    "?release=SESSION and ?timeout=5s; the value is the request body",
 };
 
 export const DELETE: WriteForm = {

@@ -65,6 +65,15 @@ test("`kv put KEY @FILE` is refused if that file exists, unless -- comes first",
   }
 });
 
+test.each([
+  [["get", "app/"], 3, "kv list PREFIX"],
+  [["delete", "app/"], 3, "kv delete --prefix PREFIX"],
+  [["delete", "app/*", "--dry-run"], 3, "kv delete --prefix PREFIX, without the *"],
+  [["import", "@app.json"], 1, "without @"],
+])("%j names the right form", async (words, code, form) => {
+  expect(await kv(...words)).toMatchObject({ code, stderr: expect.stringContaining(form) });
+});
+
 describe("`kv delete`", () => {
   test.each(["delete", "del", "rm", "remove"])(
     "`kv %s KEY` keeps the keys that begin with KEY",

@@ -24,3 +24,18 @@ test("an unknown chaos action gets the valid ones, and a suggestion", { tags: "l
     ),
   });
 });
+
+test.for([
+  ["kv put a 1 --nx", "kv put KEY VALUE --cas 0"],
+  ["kv put -cas -modify-index=3 a 1", "kv put KEY VALUE --cas INDEX"],
+  ["kv put a two words", "put quotes around a value"],
+  ["kv watch app/ --recursive", "kv watch --prefix PREFIX"],
+  ["kv export app/ app.json", "kv export PREFIX > FILE"],
+  ["kv txn", "PUT /v1/txn"],
+  ["kv get a --http-addr=127.0.0.1:1", "pass --url URL"],
+  ["status --endpoints 127.0.0.1:1", "pass --url URL"],
+  ["lock job --nowait true", "lock NAME --try -- PROGRAM"],
+  ["lock job", "lock [options] <name> -- <command...>"],
+] as const)("`%s` is answered with the right form", { tags: "long" }, ([line, form]) => {
+  expect(run(...line.split(" "))).toMatchObject({ status: 2, stderr: expect.stringContaining(form) });
+});

@@ -93,6 +93,9 @@ test.each<[keyof typeof PLACES, string, string]>([
   ["list", "limit cursor reverse start after pageSize offset", "scan(prefix, { limit, after, reverse })"],
   ["watch", "index", "use from"],
   ["lock", "ttl TTL expireInMs", "use ttlMs"],
+  ["lock", "wait waitMs nowait blocking try", "call tryLock"],
+  ["get", "consistency consistent serializable", "stale: true"],
+  ["watch's prefix", "key", 'watch("KEY")'],
   ["lock", "LockDelay", "use lockDelayMs"],
   ["register", "ttl expireInMs", "use ttlMs"],
   ["update", "expireInMs", "return { value, expireInMs }"],
@@ -104,6 +107,25 @@ test.each<[keyof typeof PLACES, string, string]>([
 ])("%s answers %s with the advice %j", async (place, names, advice) => {
   for (const name of names.split(" "))
     expect(await errorOf(PLACES[place], { [name]: 1 }), name).toMatchObject(refusal("bad-guard", advice));
+});
+
+test.each<[Call, unknown, string]>([
+  [METHODS.watch, () => 1, "for await"],
+  [METHODS.changes, () => 1, "for await"],
+  [METHODS.lock, () => 1, "elect(name, callback)"],
+  [(client, key) => client.get(key), ["users", 1], '"users/1"'],
+  [(client, prefix) => client.list(prefix), { prefix: "a" }, 'pass it as in "app/"'],
+  [(client, prefix) => client.deleteAll(prefix), undefined, "the prefix is of type undefined"],
+  [(client, key) => client.delete(key), undefined, "the key is of type undefined"],
+  [(client, key) => client.put(key, "1"), undefined, "the key is of type undefined"],
+  [(client, value) => client.put("a", value), { b: 1 }, "JSON.stringify(value)"],
+  [(client, change) => client.update("a", change), "1", "update(key, (entry) => newValue)"],
+  [(client, all) => client.batch(all), { put: "a", value: "1" }, '[{ put: "x", value: "5" }]'],
+  [(client, all) => client.batch(all), [{ get: "a" }], "to read, use txn"],
+  [(client, all) => client.txn(all), () => 1, '[{ verb: "set", key: "x", value: "5" }]'],
+  [(_, nodes) => createClient({ nodes }), A, '["http://127.0.0.1:8000"]'],
+])("an argument of the wrong form is answered with the right one (%#)", async (call, given, advice) => {
+  expect(await errorOf(call, given)).toMatchObject({ message: expect.stringContaining(advice) });
 });
 
 test("an undefined `put` or `delete` in an operation counts as absent", async () => {

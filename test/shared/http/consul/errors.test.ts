@@ -77,6 +77,15 @@ describe("bad input", () => {
     },
   );
 
+  test.for<[string, object | string, string]>([
+    ["kv/a?acquire=me", "", "/v1/session/create"],
+    ["kv/a?acquire", "", "/v1/session/create"],
+    ["session/create", { TTL: 30 }, '"30s"'],
+    ["txn", [{ verb: "set", key: "a" }], '{"KV":{"Verb":"set"'],
+  ])("the refusal of %s names the right form", async ([path, body, form]) => {
+    expect((await api.put(path, body)).text).toContain(form);
+  });
+
   test("errors of ordinary key requests stay problem+json, and unsupported Consul routes say that they are unsupported", async () => {
     expect((await api.put("kv/a?cas=x")).body).toMatchObject({ code: "bad-parameter" });
     expect((await api.get("session/list?index=x")).status).toBe(400);

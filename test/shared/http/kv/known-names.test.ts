@@ -56,6 +56,22 @@ describe.each(FACES)("names in requests to /v1/kv over %s", (_name, open) => {
       await refused(naming("bad-expiry", "putExpiring"), { ops: [{ ...operation, expiresAt: 4e12 }] });
   });
 
+  test("a value in the query is directed to the body", async () => {
+    await expectRefused(naming("bad-parameter", "request body"), "PUT", "/v1/kv/a?value=1");
+  });
+
+  test("an operation of another form gets an example", async () => {
+    const body = { ops: [{ op: "set", key: "a", value: "1" }] };
+    await expectRefused(naming("bad-field", '{"put":"x","value":"5"}'), "POST", "/v1/kv", body);
+  });
+
+  test.each(["app/", "app/?prefix", "app/*", "app/*?keys"])("the 404 of %s names ?recurse", async (path) => {
+    expect(await send("GET", `/v1/kv/${path}`)).toMatchObject({
+      status: 404,
+      text: expect.stringContaining("?recurse"),
+    });
+  });
+
   test("a list refuses ?limit, and other reads ignore unknown names", async () => {
     for (const form of ["recurse", "keys", "recurse&page-size=5"])
       await expectRefused(naming("bad-parameter", "page-size"), "GET", `/v1/kv/a?${form}&limit=1`);
