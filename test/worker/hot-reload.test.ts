@@ -63,7 +63,7 @@ describe("the single cluster after a hot reload", () => {
     memberMakers.set(id, (state) => new Node(state, own));
     return {
       ask: async (init?: RequestInit) =>
-        await (await worker.fetch(new Request(`${ORIGIN}/v1/kv/key?raw`, init), own)).text(),
+        await (await worker.fetch(new Request(`${ORIGIN}/v1/kv/key${init ? "" : "?raw"}`, init), own)).text(),
       call: (retryUnknown: boolean) =>
         worker.call(own, async (stub) => await (await stub.fetch(`${ORIGIN}/v1/kv/key?raw`)).text(), {
           retryUnknown,
