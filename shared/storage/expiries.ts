@@ -18,6 +18,8 @@ export interface KeyRange {
     readonly after: string | null;
     readonly isReverse: boolean;
   } | null;
+  /** The reader sees only the prefix's keys that have changed after this index, so a search may skip the others. */
+  readonly changedAfter?: number | undefined;
 }
 
 /** A key that has expired, with the index of its put. */

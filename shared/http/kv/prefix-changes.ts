@@ -13,8 +13,12 @@ import { stepsToSend } from "./shared-list.ts";
 
 const NO_CHANGES = new TextEncoder().encode('{"Rows":[],"Deleted":[]}');
 
-/** Blocks as a list does, and resolves with whether it had to wait. */
-type Block = (blocking: Blocking) => Promise<boolean>;
+interface Waits {
+  /** Blocks as a list does, and resolves with whether it had to wait. */
+  block(blocking: Blocking): Promise<boolean>;
+  /** Waits until the prefix has no key that expired before the read began. See `KeyRange.changedAfter`. */
+  omitExpired(changedAfter?: number): Promise<void> | undefined;
+}
 
 /** Responds to `?recurse&changes`: with what has changed under the prefix after `?index`, or else with the plain list. */
 export class ChangesReplies {
@@ -29,7 +33,7 @@ export class ChangesReplies {
   }
 
   /** The caller must have checked the permission, and made the store readable. */
-  async reply(request: RoutedRequest, asked: ReadRequest, block: Block): Promise<Response> {
+  async reply(request: RoutedRequest, asked: ReadRequest, waits: Waits): Promise<Response> {
     const context = this.#context;
     const { key: prefix, blocking } = asked;
     const named = parameter(request, "changes");
@@ -40,9 +44,11 @@ export class ChangesReplies {
     let hasWaited = false;
     let body: ChangesBody | null = null;
     if (blocking !== null && !isForeign) {
+      await waits.omitExpired(changes && blocking.index);
       const watch = changes?.watch(prefix);
       try {
-        hasWaited = await block(blocking);
+        hasWaited = await waits.block(blocking);
+        if (hasWaited && watch) await waits.omitExpired(Math.max(blocking.index, watch.unchangedUpTo));
       } finally {
         // Nothing is awaited between here and the reading of the index, so no change can pass unseen.
         watch?.close();
@@ -51,9 +57,9 @@ export class ChangesReplies {
       const revision = Math.max(blocking.index, hasWaited && watch ? watch.unchangedUpTo : 0);
       if (changes !== undefined) body = await this.#read(changes, prefix, revision);
     }
-    return await (body === null
-      ? this.#lists.reply({ ...asked, wantsStoreIndex: true }, hasWaited)
-      : this.#send(body));
+    if (body !== null) return await this.#send(body);
+    await waits.omitExpired();
+    return await this.#lists.reply({ ...asked, wantsStoreIndex: true }, hasWaited);
   }
 
   /** Returns the changes after `revision`, or null if this node cannot tell them. */

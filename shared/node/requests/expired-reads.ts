@@ -4,7 +4,7 @@ import type { Uses } from "../context/node-context.ts";
 import { MAX_WAITING, overloadedError, unavailableError } from "./refusals.ts";
 import type { Renewals } from "./renewals.ts";
 
-type ReadsContext = Uses<"applier" | "clock" | "isRunning" | "options" | "schedule">;
+type ReadsContext = Uses<"applier" | "clock" | "diskQuota" | "isRunning" | "options" | "schedule">;
 type Prepared = Pick<ReadPoint, "expiredUpTo" | "recheck">;
 
 /** The steps of searches that all reads together take before the event loop runs. */
@@ -46,8 +46,8 @@ export class ExpiredReads {
     const isDue = this.#isDue(time);
     if (keys === "any")
       return isDue ? this.#removeFirst(time, deadline).then((expiredUpTo) => ({ expiredUpTo })) : {};
-    const recheck = async () => {
-      if (this.#isDue(time)) await this.#remove(keys, time, clock.now() + timeoutMs);
+    const recheck = async (ranges: readonly KeyRange[]) => {
+      if (this.#isDue(time)) await this.#remove(ranges, time, clock.now() + timeoutMs);
     };
     return isDue ? this.#remove(keys, time, deadline).then(() => ({ recheck })) : { recheck };
   }
@@ -76,6 +76,8 @@ export class ExpiredReads {
   async #removeFirst(time: number, deadline: number): Promise<number> {
     this.#checkRunning();
     while (this.#isDue(time)) {
+      // Reads must work on a disk that has no space even for a deletion. This node's clock then decides alone.
+      if (!this.#context.diskQuota.fits(1, true)) return time;
       const keys = this.#expiries.firstDue(time);
       if (keys.length === 0) await this.#nextStep();
       else if (!(await this.#ask(keys, deadline))) break;

@@ -5,10 +5,12 @@ import { OPERATIONS_SCHEMA } from "./operations.ts";
 import { guardedKeys } from "./placed-operations.ts";
 import { parseCommand } from "./text-commands.ts";
 import type { TransactionStep } from "./transaction.ts";
-import { decodeTransaction, isOfPrefix, TRANSACTION_SCHEMA } from "./transaction.ts";
+import { decodeTransaction, isOfPrefix, MAX_READ_ROWS, TRANSACTION_SCHEMA } from "./transaction.ts";
 import { unlessMalformed } from "./unless-malformed.ts";
 
 const decoder = new TextDecoder();
+/** A transaction that finds more keys under a prefix is refused, so the others do not matter. */
+const READABLE = { size: MAX_READ_ROWS, after: null, isReverse: false };
 
 /** Returns the keys that a command reads, or on which it has a condition. Never throws. */
 export function observedKeys({ schema, bytes }: CommandBytes): readonly KeyRange[] {
@@ -24,5 +26,5 @@ export function observedKeys({ schema, bytes }: CommandBytes): readonly KeyRange
 export function observedBySteps(steps: readonly TransactionStep[]): KeyRange[] {
   return steps
     .filter(({ verb }) => verb !== "set" && verb !== "delete" && verb !== "delete-tree")
-    .map((step) => ({ key: step.key, isPrefix: isOfPrefix(step) }));
+    .map((step) => ({ key: step.key, isPrefix: isOfPrefix(step), page: READABLE }));
 }

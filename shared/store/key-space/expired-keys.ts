@@ -6,12 +6,14 @@ import type { KeySpace } from "./key-space.ts";
 
 /** The number of keys that one step of a prefix's search looks at. */
 const KEYS_PER_STEP = 512;
+/** Changed keys are looked up one by one, which takes longer. */
+const LOOKUPS_PER_STEP = 64;
 
 type Search = Generator<readonly ExpiredKey[], void>;
 
 /**
  * Implements `Expiries.expiredIn`. The expiry index is ordered by time, so it answers for a prefix only while few keys are
- * due. Beside a backlog, the prefix's own keys are searched, which costs less than the read that follows.
+ * due. Beside a backlog, only the keys that the read will see are searched, which costs less than that read.
  */
 export function* expiredIn(space: KeySpace, ranges: readonly KeyRange[], time: number): Search {
   const single = ranges
@@ -22,9 +24,25 @@ export function* expiredIn(space: KeySpace, ranges: readonly KeyRange[], time: n
   for (const range of ranges) {
     if (!range.isPrefix) continue;
     const due = space.expiries.allDue(time)?.filter(({ key }) => key.startsWith(range.key));
-    if (due === undefined) yield* search(space, range, time);
-    else if (due.length > 0) yield due;
+    const { changedAfter } = range;
+    if (due !== undefined) {
+      if (due.length > 0) yield due;
+    } else if (changedAfter !== undefined && space.knowsChangesAfter(changedAfter))
+      yield* searchChanged(space, range.key, changedAfter, time);
+    else yield* search(space, range, time);
   }
+}
+
+function* searchChanged(space: KeySpace, prefix: string, revision: number, time: number): Search {
+  const expired: ExpiredKey[] = [];
+  let lookups = 0;
+  yield [];
+  for (const key of space.changedKeys(prefix, revision)) {
+    const state = key === null ? null : space.staged.present(key);
+    if (state !== null && isExpired(state, time)) expired.push(state);
+    if (key === null || ++lookups % LOOKUPS_PER_STEP === 0) yield [];
+  }
+  if (expired.length > 0) yield expired;
 }
 
 function* search(space: KeySpace, { key: prefix, page }: KeyRange, time: number): Search {

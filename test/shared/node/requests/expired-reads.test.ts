@@ -1,6 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { EmbeddedNode } from "../../../../shared/node/requests/embedded-node.ts";
 import { Renewals } from "../../../../shared/node/requests/renewals.ts";
+import { KeySpace } from "../../../../shared/store/key-space/key-space.ts";
 import { Random } from "../../../../sim/random.ts";
 import { SEED } from "../../../support/seed.ts";
 import { HOUR, holders, put, wallTime } from "../../../support/virtual/expiry.ts";
@@ -102,21 +103,8 @@ describe.for(["leader", "follower"] as const)("at a %s", (role) => {
 
   test("after a restart, no read or condition waits for a backlog of other keys", LONG, async () => {
     const world = await cluster();
-    const atMs = wallTime(world) + 5000;
-    for (let batch = 0; batch < 8; batch++) {
-      const keys = Array.from({ length: 2000 }, (_, n) => `old/${batch}/${n}`);
-      await world.answer(put(world.leader, keys, { atMs }));
-    }
-    const own = ["a", "b/1", "b/2", "c", "d", "e/1", "old/9"];
-    await world.answer(put(world.leader, own, { atMs: atMs + 300 }));
     await world.answer(put(world.leader, ["b/3", "old/98", "old/99"]));
-    for (const machine of world.machines) machine.crash();
-    await world.run(10_000);
-    for (const machine of world.machines) {
-      machine.syncMs = 20;
-      await machine.start();
-    }
-    await world.until(() => world.leaders.length > 0);
+    await withBacklog(world, ["a", "b/1", "b/2", "c", "d", "e/1", "old/9"]);
     const { node, store } = at(world);
     const answers = [
       request(at(world), ["GET", "/v1/kv/a"]),
@@ -149,12 +137,76 @@ test("a condition does not see a put that expired before it was applied", async 
 
 test("a blocking read that is woken by such a put omits it", async () => {
   const world = await cluster();
-  const { index } = await world.answer(put(world.leader, "first", { inMs: HOUR }));
-  const atMs = wallTime(world) - 1;
-  const read = request(world.followers[0]!, ["GET", `/v1/kv/code?index=${index}`]);
-  await world.run(20);
-  put(world.leader, "code", { atMs });
-  expect((await world.answer(read)).status).toBe(404);
+  const { clusterId } = world.leader.node;
+  for (const query of ["raw", "recurse&changes", `recurse&changes=${clusterId}`]) {
+    const { index } = await world.answer(put(world.leader, "first", { inMs: HOUR }));
+    const atMs = afterRound(world);
+    await world.run(atMs + 1 - wallTime(world));
+    const read = request(world.followers[0]!, ["GET", `/v1/kv/code?${query}&index=${index}`]);
+    await world.run(20);
+    put(world.leader, "code", { atMs });
+    const { status, text } = await world.answer(read);
+    expect(status, query).toBeLessThan(500);
+    expect(text, query).not.toMatch(/^v$|dg==/);
+  }
+});
+
+/** Restarts the cluster after `own` has expired, behind 16,000 other keys. */
+async function withBacklog(world: World, own: readonly string[]): Promise<void> {
+  const atMs = wallTime(world) + 5000;
+  for (let batch = 0; batch < 8; batch++) {
+    const keys = Array.from({ length: 2000 }, (_, n) => `old/${batch}/${n}`);
+    await world.answer(put(world.leader, keys, { atMs }));
+  }
+  await world.answer(put(world.leader, own, { atMs: atMs + 300 }));
+  for (const machine of world.machines) machine.crash();
+  await world.run(10_000);
+  for (const machine of world.machines) {
+    machine.syncMs = 20;
+    await machine.start();
+  }
+  await world.until(() => world.leaders.length > 0);
+}
+
+test("beside a backlog, a read of changes searches only the changed keys", LONG, async () => {
+  const world = await cluster();
+  const keys = Array.from({ length: 4000 }, (_, n) => `big/${n}`);
+  const { index } = await world.answer(put(world.leader, keys));
+  await withBacklog(world, ["big/code"]);
+  const search = vi.spyOn(KeySpace.prototype, "statesOfPage");
+  onTestFinished(() => void vi.restoreAllMocks());
+  const { node, store } = world.leader;
+  const path = `/v1/kv/big/?recurse&changes=${node.clusterId}&index=${index}`;
+  expect((await ask(world, world.leader, "GET", path)).text).toBe('{"Rows":[],"Deleted":["big/code"]}');
+  expect(search).not.toHaveBeenCalled();
+  expect([...store.scanKeys("old/")].length).toBeGreaterThan(4000);
+});
+
+test("beside a backlog, a transaction that reads too many keys is refused at once", LONG, async () => {
+  const world = await cluster(["A"]);
+  for (let batch = 0; batch < 15; batch++) {
+    const keys = Array.from({ length: 4000 }, (_, n) => `big/${batch}/${n}`);
+    await world.answer(put(world.leader, keys));
+  }
+  await withBacklog(world, ["code"]);
+  const { status } = await ask(world, world.leader, ...txn(SET, { Verb: "get-tree", Key: "big/" }));
+  expect(status).toBe(413);
+  expect([...world.leader.store.scanKeys("old/")].length).toBeGreaterThan(4000);
+});
+
+test("an embedded read works on a disk that has no space even for deletions", async () => {
+  const world = await cluster(["A"]);
+  const machine = world.leader;
+  machine.crash();
+  machine.disk = { used: 0, quota: 2 ** 30, free: 2 ** 30 };
+  await machine.start();
+  await world.answer(put(machine, "live"));
+  await world.answer(put(machine, "code", { inMs: 5000 }));
+  machine.disk = { ...machine.disk, free: 0 };
+  await world.run(6000);
+  const read = new EmbeddedNode(machine.node, machine.store).read((one) => [...one.scanKeys("")]);
+  expect(await world.answer(new Waiting(read))).toEqual(["live"]);
+  expect(holders(world, "code")).toBe("A");
 });
 
 test("many reads of one expired key cost one entry, and reads of other keys none", async () => {
