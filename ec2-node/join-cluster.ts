@@ -2,11 +2,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../shared/errors.ts";
 import type { RaftNode } from "../shared/node/node.ts";
 import type { NodeTrace } from "../shared/node/observe/events.ts";
+import { IS_PROTECTED } from "./http/protection.ts";
 
 const POLL_EVERY_MS = 250;
 /** How often the node's lag is reported. */
 const REPORT_EVERY_MS = 1000;
 const JOIN_TIMEOUT_MS = 30_000;
+/** A protected node that lists this machine by name refuses it until its next lookup, if the name's address is new. */
+const LOOKED_UP_WITHIN_MS = 5_000;
 
 export type JoiningNode = Pick<RaftNode, "id" | "status" | "members" | "health">;
 
@@ -75,13 +78,19 @@ async function followRole(
 /** Waits until the cluster has admitted the node. Returns false if the node is stopped first. */
 async function untilAdmitted(node: JoiningNode, pause: Pause): Promise<boolean> {
   let heardAt = performance.now();
+  let refusedAt: number | undefined;
   while (!isAdmitted(node)) {
     const { leader, raft } = node.status(0);
     // Restart the join timeout while a leader is in contact. A leader contacts only nodes that it has accepted, so the join
     // is succeeding, even if the snapshot transfer takes longer than the timeout.
     const isCut = raft.peers.some(({ id, problem }) => id === leader && problem !== undefined);
     if (leader !== null && !isCut) heardAt = performance.now();
-    if (leader === null && raft.problem !== null) throw new RaftLiteError("join-refused", raft.problem);
+    if (leader === null && raft.problem !== null) {
+      refusedAt ??= performance.now();
+      const mayPass =
+        raft.problem.includes(IS_PROTECTED) && performance.now() < refusedAt + LOOKED_UP_WITHIN_MS;
+      if (!mayPass) throw new RaftLiteError("join-refused", raft.problem);
+    }
     if (performance.now() > heardAt + JOIN_TIMEOUT_MS) {
       const advice =
         "check that the addresses are correct, and that the cluster has a leader that can reach this node";

@@ -18,8 +18,8 @@ import { KnownMachines } from "./known-machines.ts";
 export interface ProtectionOptions {
   readonly node: Pick<RaftNode, "id" | "clusterId" | "knownAddresses" | "standingOf">;
   readonly secret: CredentialText | undefined;
-  /** The listener of the peer port, which verifies certificates. */
-  readonly tls: TlsListener | undefined;
+  /** The TLS listeners of the node's ports, which verify certificates. */
+  readonly listeners: readonly TlsListener[];
   /** Called for each refused request, with the caller's IP address and a line for the log. */
   readonly onRefused: (address: string, message: string) => void;
 }
@@ -36,6 +36,9 @@ const SENDER_FIELDS = new Map([
   ["/timeoutNow", "leaderId"],
   ["/timeout_now", "leaderId"],
 ]);
+
+/** The words by which a joining node recognizes a refusal. */
+export const IS_PROTECTED = "is protected: it serves only its own machine and those of its peers";
 
 const WAYS_IN =
   "restart the node with --token-file FILE to serve clients that have a token, " +
@@ -63,7 +66,7 @@ export class Protection {
     return (
       from === socket.localAddress ||
       this.#machines.has(from) ||
-      this.#options.tls?.hasPeerCertificate(socket) === true
+      this.#options.listeners.some((one) => one.hasPeerCertificate(socket))
     );
   }
 
@@ -95,7 +98,7 @@ export class Protection {
       senderField === undefined
         ? `Send the request from one of those machines, or ${WAYS_IN}`
         : `To admit a node from there, give every node the same --secret-file. Otherwise, ${WAYS_IN}`;
-    const cause = `is protected: it serves only its own machine and those of its peers, and ${from} is not one of them`;
+    const cause = `${IS_PROTECTED}, and ${from} is not one of them`;
     // A member asks for a stream first, and sends its RPC over plain HTTP if that is refused.
     if (method !== "GET" || url !== "/raft")
       onRefused(from, `Refused a request, because this node ${cause}. ${remedy}`);

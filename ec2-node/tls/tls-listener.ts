@@ -25,6 +25,7 @@ interface Arrival {
 export class TlsListener {
   readonly #tls: NodeTls;
   readonly #asksForCertificates: boolean;
+  readonly #isForNodes: boolean;
   #server: Server;
   /** The connections whose handshake is in progress, keyed by `endsOf`. */
   readonly #arrivals = new Map<string, Arrival>();
@@ -37,9 +38,11 @@ export class TlsListener {
   #hasSslError = false;
   readonly #problems = new WeakMap<Socket, string>();
 
-  constructor(tls: NodeTls, port: "nodes" | "clients") {
+  /** The client port of a protected node asks for certificates too, because a peer's certificate admits a caller there. */
+  constructor(tls: NodeTls, port: "nodes" | "clients" | "protected clients") {
     this.#tls = tls;
-    this.#asksForCertificates = port === "nodes" && tls.identity.pem.ca !== undefined;
+    this.#isForNodes = port === "nodes";
+    this.#asksForCertificates = port !== "clients" && tls.identity.pem.ca !== undefined;
     this.#server = this.#newServer();
     tls.onRenewed.add(this.#renew);
   }
@@ -91,7 +94,8 @@ export class TlsListener {
    * Returns null for other requests.
    */
   refusalOf({ socket, headers }: IncomingMessage): RaftLiteError | null {
-    const asksForStream = this.#asksForCertificates && headers.upgrade?.toLowerCase() === PEER_PROTOCOL;
+    const asksForStream =
+      this.#isForNodes && this.#asksForCertificates && headers.upgrade?.toLowerCase() === PEER_PROTOCOL;
     if (this.serves(socket)) return asksForStream ? this.peerRefusal(socket) : null;
     const from = socket.remoteAddress ?? "";
     this.#tls.reportRefusal(TLS_REQUIRED, from, `Refused plain HTTP from ${from}: this port requires TLS`);
@@ -177,7 +181,7 @@ export class TlsListener {
     const code = hasExpired ? "CERT_HAS_EXPIRED" : String(socket.authorizationError);
     const problem = certificateProblem(code, "--tls-ca") ?? `its certificate is not valid (${code})`;
     this.#problems.set(socket, problem);
-    this.#reportUntrusted(socket, problem);
+    if (this.#isForNodes) this.#reportUntrusted(socket, problem);
   }
 }
 

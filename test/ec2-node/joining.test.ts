@@ -1,4 +1,5 @@
 import { expect, test, vi } from "vitest";
+import { IS_PROTECTED } from "../../ec2-node/http/protection.ts";
 import type { JoiningNode } from "../../ec2-node/join-cluster.ts";
 import { followJoining } from "../../ec2-node/join-cluster.ts";
 import type { MemberStatus, NodeStatus } from "../../shared/node/api.ts";
@@ -18,7 +19,7 @@ async function pause(ms: number): Promise<boolean> {
  */
 type Course = Partial<Record<"leader" | "data" | "vote" | "cut", number>>;
 
-async function reported(course: Course, { stays = false, lag = 0 } = {}): Promise<NodeTrace[]> {
+async function reported(course: Course, { stays = false, lag = 0, refusal = "" } = {}): Promise<NodeTrace[]> {
   time.now = 0;
   vi.spyOn(performance, "now").mockImplementation(() => time.now);
   const has = (what: keyof Course) => time.now >= 1000 * (course[what] ?? Number.POSITIVE_INFINITY);
@@ -29,7 +30,7 @@ async function reported(course: Course, { stays = false, lag = 0 } = {}): Promis
         leader: has("leader") ? "A" : null,
         raft: {
           clusterId: has("data") ? "c" : null,
-          problem: null,
+          problem: refusal || null,
           peers: [{ id: "A", ...(has("cut") && { problem: "does not answer" }) }],
         },
       }) as unknown as NodeStatus,
@@ -47,6 +48,17 @@ async function reported(course: Course, { stays = false, lag = 0 } = {}): Promis
 test("a joining node gives up when no cluster has responded for 30 s", async () => {
   await expect(reported({})).rejects.toMatchObject({ code: "no-cluster" });
   expect(Math.round(time.now / 1000)).toBe(30);
+});
+
+test("a joining node gives a protected node 5 s to look up its name, and accepts other refusals at once", async () => {
+  const refusal = `node A ${IS_PROTECTED}`;
+  expect(await reported({ leader: 3, data: 3, vote: 3 }, { refusal })).toEqual([
+    { type: "joined", role: "voter" },
+  ]);
+  await expect(reported({}, { refusal })).rejects.toMatchObject({ code: "join-refused", message: refusal });
+  expect(time.now).toBe(5000);
+  await expect(reported({}, { refusal: "its ID is taken" })).rejects.toMatchObject({ code: "join-refused" });
+  expect(time.now).toBe(0);
 });
 
 test("a joining node keeps waiting for a snapshot that takes more than 30 s", async () => {

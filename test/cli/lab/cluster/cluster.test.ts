@@ -164,3 +164,18 @@ test("a node's pause does not count towards a wait", { tags: "long" }, async () 
   expect(await observer.until(([node]) => node!.role === "Leader", 800)).toBe(true);
   expect(observer.pausedMs).toBeGreaterThan(1000);
 });
+
+test("the lab quotes the remedy of a protected node that refuses /status", { tags: "long" }, async () => {
+  const detail = `node A is protected${", and more".repeat(20)}: restart it with --token-file`;
+  const server = createServer((_, reply) =>
+    reply.writeHead(403).end(JSON.stringify({ code: "protected", detail })),
+  );
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const observer = new Observer(1000);
+  onTestFinished(() => {
+    observer.forget("A");
+    server.close().closeAllConnections();
+  });
+  observer.watch("A", `http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  await expect(observer.until(() => false, 10_000)).rejects.toThrow(detail);
+});
