@@ -6,7 +6,7 @@ import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { isLoopback } from "../../shared/util/loopback.ts";
 import { openInputPipe } from "../backup/pipes.ts";
-import { exactLine } from "../node/node-line.ts";
+import { exactLine, SECRET_FILE, SHARE_SECRET } from "../node/node-line.ts";
 import { onStopSignals } from "../support/process/stop-signals.ts";
 import { print } from "../support/terminal/output.ts";
 import { quoted, whereItRuns } from "../support/terminal/shell-text.ts";
@@ -73,6 +73,9 @@ function linesForStore(keys: number, flags: RestoreFlags, port: number, address:
   const { id, dataDir, advertise } = flags;
   const node = nodeCommand();
   const isLocal = advertise === undefined || isLoopback(hostOf(address));
+  const needsSecret = !isLocal && !process.env.RAFT_SECRET && !process.env.RAFT_SECRET_FILE;
+  const line = (words: readonly string[]) =>
+    exactLine(node, [...words, ...(needsSecret ? ["--secret-file", SECRET_FILE] : [])]);
   const own = [
     "--id",
     id,
@@ -80,23 +83,22 @@ function linesForStore(keys: number, flags: RestoreFlags, port: number, address:
     "--data-dir",
     dataDir,
   ];
-  const start = exactLine(node, [...own, ...(advertise === undefined ? [] : ["--advertise", address])]);
+  const start = line([...own, ...(advertise === undefined ? [] : ["--advertise", address])]);
   const taken = new Set([id]);
   const joining = [1, 2].map((step) => {
     const other = newId(taken);
     const otherPort = isLocal ? port + (port + 2 > LAST_PORT ? -step : step) : port;
     const directory = emptyDirectoryFor(other, { id, dataDirectory: dataDir });
     const words = ["--id", other, "--port", String(otherPort), "--data-dir", directory, "--join", address];
-    return `  ${exactLine(node, words)}`;
+    return `  ${line(words)}`;
   });
   const where = isLocal
-    ? `on other machines, replace ${hostOf(address)} with this machine's address`
+    ? `on other machines, replace ${hostOf(address)} with this machine's address, and add the same --secret-file to all three commands`
     : `run each command on its own machine${whereItRuns()}`;
   return [
-    `Restored ${keys} keys. Start the new cluster with: ${start}`,
+    `Restored ${keys} keys.${needsSecret ? ` ${SHARE_SECRET}\n` : " "}Start the new cluster with: ${start}`,
     `Restore only this node. Then add two nodes with empty directories (${where}):`,
     ...joining,
-    "To admit nodes from other machines, add the same --secret-file to every command, or add --host 0.0.0.0.",
     ...(address.startsWith("https:")
       ? ["Add --tls-cert, --tls-key and --tls-ca to each command, unless a proxy provides the TLS."]
       : []),

@@ -8,6 +8,10 @@ export type Changes = Readonly<Record<string, string | number | true | null>>;
 const PLACE_FLAGS =
   "--port --client-port --advertise --trace --peers --auto-join --join --replace --learner".split(" ");
 
+/** The `--secret-file` of printed commands for several machines. Without a secret, a node refuses to be joined from another machine. */
+export const SECRET_FILE = "secret";
+export const SHARE_SECRET = `First put the same cluster secret in the file "${SECRET_FILE}" on each machine. "openssl rand -hex 32" generates one.`;
+
 /** Returns the shell command that started this node, with `changes` applied to its flags. */
 export function nodeLine(command: Command, changes: Changes): string {
   return exactLine(command, changedFlags(command, changes));

@@ -7,7 +7,7 @@ import { isLoopback } from "../../shared/util/loopback.ts";
 import { print } from "../support/terminal/output.ts";
 import { whereItRuns } from "../support/terminal/shell-text.ts";
 import type { Changes } from "./node-line.ts";
-import { nodeLine } from "./node-line.ts";
+import { nodeLine, SECRET_FILE, SHARE_SECRET } from "./node-line.ts";
 import type { ProcessSettings } from "./process-settings.ts";
 
 /**
@@ -22,7 +22,10 @@ export function explainRestored(error: unknown, command: Command, node: ProcessS
 
 function restoredLines(command: Command, node: ProcessSettings, joiners: readonly Joiner[]): string[] {
   const cause = `raft-lite: ${node.dataDirectory} was restored from a backup and forms a separate cluster`;
-  const line = (changes: Changes) => `  ${nodeLine(command, changes)}`;
+  const needsSecret =
+    node.isProtected === true && node.secret === null && joiners.some(({ machine }) => !isLoopback(machine));
+  const line = (changes: Changes) =>
+    `  ${nodeLine(command, { ...changes, ...(needsSecret && { "--secret-file": SECRET_FILE }) })}`;
   const alone = line({ "--peers": null, "--join": null, "--replace": null, "--learner": null });
   if (joiners.length === 0) {
     return [
@@ -35,17 +38,13 @@ function restoredLines(command: Command, node: ProcessSettings, joiners: readonl
   }
   return [
     `${cause}, but --peers lists nodes that are not its members.`,
+    ...(needsSecret ? [SHARE_SECRET] : []),
     "Start one restored node without --peers. If several nodes print these instructions, follow only one node's:",
     alone,
     ...joiners.flatMap((joiner) => [
       `Then on ${joiner.machine}${isLoopback(joiner.machine) ? "" : whereItRuns()}, with an empty directory:`,
       line(changesFor(joiner, command, node)),
     ]),
-    ...(node.isProtected && node.secret === null && joiners.some(({ machine }) => !isLoopback(machine))
-      ? [
-          "To admit nodes from other machines, add the same --secret-file to every line, or add --host 0.0.0.0.",
-        ]
-      : []),
   ];
 }
 

@@ -79,6 +79,9 @@ async function followManual(site: Site, manual: Manual): Promise<void> {
   await site.follow(manual.steps("Recover deleted keys"));
   expect(await kv("get app/color")).toContain("green");
 
+  await site.follow(manual.steps("A deleted directory"));
+  await site.type("raft-lite restore rescued.backup --id B --data-dir rescued", first);
+
   // A has every acknowledged write, because a two-node cluster needs both nodes for a majority.
   await second!.loseDisk();
   await stop(site.node("A"));

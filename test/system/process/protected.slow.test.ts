@@ -7,6 +7,7 @@ import { machinesAt } from "../../support/process/machines.ts";
 import { hasPrivateNetworks } from "../../support/process/private-network.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { POLLING, until } from "../../support/until.ts";
+import { storedBackup } from "../compat/support/released-data.ts";
 
 const [A, B, C, OTHER] = ["172.31.28.165", "172.31.20.250", "172.31.16.147", "172.31.99.9"];
 const URLS = [`http://${A}:8000`, `http://${B}:8001`, `http://${C}:8002`] as const;
@@ -14,7 +15,7 @@ const SECRET = "the-secret-of-this-test-cluster";
 const UPGRADE = ["-H", "connection: upgrade", "-H", `upgrade: ${PEER_PROTOCOL}`];
 const PROTECTED = { status: 403, json: { code: "protected" } };
 
-const set = (from: Machine, url: string, cmd: string) =>
+const set = (from: Machine, url: string, cmd: string, ...flags: string[]) =>
   from.curl(
     `${url}/command`,
     "-X",
@@ -23,6 +24,7 @@ const set = (from: Machine, url: string, cmd: string) =>
     "Content-Type: application/json",
     "-d",
     JSON.stringify({ cmd }),
+    ...flags,
   );
 const writes = (from: Machine, url: string, cmd: string) =>
   until(`${cmd} at ${url}`, async () => (await set(from, url, cmd)).status === 200);
@@ -54,6 +56,10 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
       ["/v1/backup"],
       ["/v1/members/C", "-X", "DELETE"],
       ["/health/../status", "--path-as-is"],
+      ["/health/", "--request-target", `${url}/status`],
+      ["/health", "-X", "OPTIONS"],
+      ["/health", "-X", "POST"],
+      ["/healthy"],
       ["/raft", "-d", "{}"],
       ["/raft", ...UPGRADE],
     ])
@@ -63,6 +69,10 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
     );
     for (const path of ["/health", "/livez", "/metrics"])
       expect((await other.curl(url + path)).status, path).toBe(200);
+    // curl sends both requests on one connection.
+    expect(await other.curl(`${url}/livez`, `${url}/v1/kv/x?raw`)).toMatchObject({ status: 403 });
+    expect((await other.curl(`${url}/status`, "--head")).status).toBe(403);
+    expect((await other.curl(`${url}/health`, "-H", "host: a/status?")).status).toBe(400);
     expect((await a.curl("http://127.0.0.1:8000/v1/kv/x?raw")).text).toBe("2");
     expect((await a.curl(`${URLS[1]}/raft`, "-m", "1", ...UPGRADE)).status).toBe(101);
     await first.line(/Refused a request, because this node is protected.*172\.31\.99\.9/);
@@ -91,8 +101,8 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
     ])
       expect(await ask(changes), JSON.stringify(changes)).toMatchObject(PROTECTED);
     expect(await other.curl(`${URLS[0]}/status`)).toMatchObject(PROTECTED);
-    for (const path of ["/health", "/metrics"])
-      expect((await other.curl(URLS[1] + path)).text).not.toContain(storeId);
+    for (const path of ["/health", "/livez", "/metrics", "/status"])
+      expect((await other.curl(URLS[1] + path, "--include")).text).not.toContain(storeId);
   });
 
   test("follows a member to a new address, and lets only a listed machine join", async ({ sandbox }) => {
@@ -149,29 +159,76 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
     await expect.poll(() => get(8000, ...bearer), POLLING).toMatchObject(PROTECTED);
   });
 
-  test("serves a caller with a peer's certificate", async ({ sandbox }) => {
+  test("stops serving a removed leader's machine, and tells that node of its removal", async ({
+    sandbox,
+  }) => {
+    const [a, b, c] = await machinesAt(sandbox, [A, B, C]);
+    writeFileSync(join(sandbox.directory, "secret"), SECRET);
+    await a.raftLite("node --id A --secret-file secret").line(/Became Leader/);
+    await b.raftLite(`node --id B --port 8001 --join ${URLS[0]} --secret-file secret`).line(/as a voter/);
+    // B names the leader's address to C.
+    await c.raftLite(`node --id C --port 8002 --join ${URLS[1]} --secret-file secret`).line(/as a voter/);
+    const { clusterId, storeId } = (await a.curl(`${URLS[0]}/status`)).json.raft as Record<string, string>;
+    expect((await a.curl(`${URLS[2]}/status`)).status).toBe(200);
+    await c.raftLite(`members remove A --url ${URLS[2]}`).ended();
+    await expect.poll(() => a.curl(`${URLS[2]}/status`), POLLING).toMatchObject(PROTECTED);
+    const vote = JSON.stringify({ clusterId, storeId, candidateId: "A" });
+    await expect
+      .poll(() => a.curl(`${URLS[2]}/requestVote`, "-d", vote), POLLING)
+      .toMatchObject({ status: 403, json: { code: "removed", clusterId } });
+  });
+
+  test.for(["restore", "node"])(
+    "is joined from other machines with the commands that `%s` prints for a restored directory",
+    async (printer, { sandbox }) => {
+      const machines = await machinesAt(sandbox, [A, B, C]);
+      writeFileSync(join(sandbox.directory, "file"), storedBackup());
+      let printing = machines[0].raftLite(`restore file --id A --data-dir A --advertise ${URLS[0]}`);
+      await printing.ended();
+      if (printer === "node") {
+        printing = machines[0].raftLite(`node --id A --data-dir A --peers ${URLS[1]},${URLS[2]}`);
+        await printing.ended();
+      }
+      const printed = printing.stdout + printing.stderr;
+      writeFileSync(join(sandbox.directory, /secret in the file "(.*?)"/.exec(printed)![1]!), SECRET);
+      const lines = printed.match(/node --id .*/g)!;
+      expect(lines).toHaveLength(3);
+      await machines[0].raftLite(lines[0]!).line(/Became Leader/);
+      for (const at of [1, 2] as const) await machines[at].raftLite(lines[at]!).line(/as a voter/);
+    },
+  );
+
+  test("serves a caller with a peer's certificate, also on the client port", async ({ sandbox }) => {
     const [a, other] = await machinesAt(sandbox, [A, OTHER]);
     await a.raftLite(`certs tls --hosts ${A}`).ended();
     await a
-      .raftLite("node --id A --tls-cert tls/node.pem --tls-key tls/node-key.pem --tls-ca tls/ca.pem")
+      .raftLite(
+        "node --id A --client-port 9000 --tls-cert tls/node.pem --tls-key tls/node-key.pem --tls-ca tls/ca.pem",
+      )
       .line(/Became Leader/);
-    const get = (...flags: string[]) =>
-      other.curl(`https://${A}:8000/status`, "--cacert", "tls/ca.pem", ...flags);
-    expect(await get()).toMatchObject(PROTECTED);
-    expect((await get("--cert", "tls/node.pem", "--key", "tls/node-key.pem")).status).toBe(200);
+    for (const port of [8000, 9000]) {
+      const get = (...flags: string[]) =>
+        other.curl(`https://${A}:${port}/status`, "--cacert", "tls/ca.pem", ...flags);
+      expect(await get()).toMatchObject(PROTECTED);
+      expect((await get("--cert", "tls/node.pem", "--key", "tls/node-key.pem")).status).toBe(200);
+    }
   });
 
-  test("is open with --host, and asks for a token with --token-file", async ({ sandbox }) => {
+  test("is open with --host, and with --token-file asks for a token and logs no value", async ({
+    sandbox,
+  }) => {
     const [a, other] = await machinesAt(sandbox, [A, OTHER]);
     writeFileSync(join(sandbox.directory, "token"), SECRET);
     await a.raftLite("node --id A --host 0.0.0.0").line(/8000 \(serves everyone who can reach it\)/);
-    await a
-      .raftLite("node --id B --port 8001 --token-file token")
-      .line(/8001 \(serves clients that have a token\)/);
+    const guarded = a.raftLite("node --id B --port 8001 --token-file token");
+    await guarded.line(/8001 \(serves clients that have a token\)/);
     await a.raftLite("node --id C --port 8002", { RAFT_HOST: "0.0.0.0" }).line(/8002 \(serves everyone/);
     const get = async (port: number, ...flags: string[]) =>
       (await other.curl(`http://${A}:${port}/status`, ...flags)).status;
     const withToken = await get(8001, "-H", `authorization: Bearer ${SECRET}`);
     expect([await get(8000), await get(8001), withToken, await get(8002)]).toEqual([200, 401, 200, 200]);
+    await set(other, `http://${A}:8001`, "SET pin=hunter2", "-H", `authorization: Bearer ${SECRET}`);
+    await guarded.line("[Node B] Apply → SET pin (7 bytes)");
+    expect(guarded.stdout).not.toContain("hunter2");
   });
 });

@@ -90,7 +90,9 @@ test("`restore --advertise` sets the restored member's address", async ({ sandbo
     sandbox,
     "raft-lite restore file --id A --data-dir A --advertise 198.51.100.1:8000",
   );
-  expect(stdout).toContain("node --id C --port 8000 --data-dir C-new --join http://198.51.100.1:8000\n");
+  expect(stdout).toContain(
+    "node --id C --port 8000 --data-dir C-new --join http://198.51.100.1:8000 --secret-file secret\n",
+  );
   expect(readFileSync(join(sandbox.directory, "A/raft.sqlite"), "latin1")).toContain(
     "http://198.51.100.1:8000",
   );

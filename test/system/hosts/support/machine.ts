@@ -72,11 +72,11 @@ export class Machine {
     return shell.stdout;
   }
 
-  /** Starts a node with this command line, without waiting until it is ready. It serves the other machines without a token. */
+  /** Starts a node with this command line, without waiting until it is ready. */
   start(line: string): StartedNode {
     const id = /--id (\w+)/.exec(line)![1]!;
     const port = Number(/--port (\d+)/.exec(line)?.[1] ?? 8000);
-    const node = { id, port, line, machine: this, process: this.spawn(`export RAFT_HOST=0.0.0.0; ${line}`) };
+    const node = { id, port, line, machine: this, process: this.spawn(line) };
     this.starts.push(node);
     return node;
   }

@@ -1,4 +1,4 @@
-import { cpSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import type { MemberStatus } from "../../../../shared/node/api.ts";
@@ -16,6 +16,10 @@ export const NAMES: Readonly<Record<string, string>> = {
   "10.0.0.2": "b.example",
   "10.0.0.3": "c.example",
 };
+
+const SECRET = "the-secret-of-this-test-cluster";
+/** The client's machine is not a member's, so the nodes serve it only with the secret. */
+const CURL = `curl -H "authorization: Bearer ${SECRET}"`;
 
 /** Adapts a command from the docs, as a user would before running it on the machine with this address. */
 export type Adaptation = (command: string, address: string) => string;
@@ -41,6 +45,7 @@ export class Site {
     const machines = [];
     for (const [address, name] of Object.entries(NAMES))
       machines.push(new Machine(sandbox, await vpc.attach(name, address), hosts));
+    for (const { directory } of machines) writeFileSync(join(directory, "secret"), SECRET, { mode: 0o600 });
     return new Site(machines, new Machine(sandbox, vpc.client, hosts), adapt);
   }
 
@@ -84,7 +89,7 @@ export class Site {
   startWriter(): void {
     const script = `hosts=(${Object.keys(NAMES).join(" ")})
       for n in $(seq 10000); do
-        answer=$(curl -s --max-time 3 -X PUT -d x "http://\${hosts[n % 3]}:8000/v1/kv/w$n" || true)
+        answer=$(${CURL} -s --max-time 3 -X PUT -d x "http://\${hosts[n % 3]}:8000/v1/kv/w$n" || true)
         if [ "$answer" = true ]; then echo "w$n"; else echo failed; fi
         sleep 0.1
       done`;
@@ -104,7 +109,9 @@ export class Site {
   }
 
   async #get<Body>({ machine, port }: StartedNode, path: string): Promise<Body> {
-    return JSON.parse(await this.type(`curl -fsS --max-time 20 "http://${machine.address}:${port}${path}"`));
+    return JSON.parse(
+      await this.type(`${CURL} -fsS --max-time 20 "http://${machine.address}:${port}${path}"`),
+    );
   }
 
   /** The leader that all running nodes follow. */
