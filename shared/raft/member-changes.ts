@@ -72,9 +72,7 @@ function configurationFor(core: Core): Configuration | ChangeRefusal {
   if (role.type !== "leader") return "not-leader";
   const configuration = changeableConfiguration(core);
   if (configuration === null) return "busy";
-  if ((configuration.level ?? FIRST_LEVEL) > FIRST_LEVEL) return configuration;
-  role.needsLevel = true;
-  return "older-members";
+  return (configuration.level ?? FIRST_LEVEL) > FIRST_LEVEL ? configuration : "older-members";
 }
 
 function remove(

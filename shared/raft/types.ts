@@ -271,7 +271,7 @@ export type RaftEvent =
    * only.
    */
   | { readonly type: "level"; readonly level: number; readonly knownBy: readonly NodeId[] }
-  /** A client needs the next cluster version, so the leader raises it without waiting for unclaimed voter slots. Leader only. */
+  /** A client needs a higher version. Wakes a quiesced leader, so that it can raise the version. */
   | { readonly type: "level-needed" }
   /** Postpones quiescing: of the whole cluster on a leader, or of this node if it has no leader. */
   | { readonly type: "stay-awake" }

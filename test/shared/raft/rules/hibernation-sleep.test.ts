@@ -132,14 +132,14 @@ describe("a silent member", () => {
     expect(raisedAfterMs(cluster, level)).toBe(500);
   });
 
-  test("an unclaimed voter slot counts as a lagging member, and delays a cluster version change by one election timeout", () => {
+  test("an unclaimed voter slot counts as a lagging member, but does not delay a cluster version change", () => {
     const cluster = evicted("AB", "");
     const log = [configurationEntry(1, 1, configurationOf(["A", "B"], ["C"]))];
     for (const { disk } of cluster.machines.values()) disk.image = { ...disk.image, log };
     for (const id of "AB") cluster.start(id, 1, true);
     expect(cluster.core("A").isAnyBehind).toBe(true);
     expect(cluster.core("B").isAnyBehind).toBe(false);
-    expect(raisedAfterMs(cluster, level)).toBe(500);
+    expect(raisedAfterMs(cluster, level)).toBe(10);
   });
 });
 
