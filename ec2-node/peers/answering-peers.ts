@@ -14,7 +14,7 @@ const SILENCE_MS = 3_000;
 
 /**
  * Extends the timeout of a large RPC while its peer responds to other RPCs. This is for peers that send no progress
- * receipts: those on plain HTTP, or of an earlier release. The sender cannot see the progress of such an RPC, because the
+ * receipts: those on plain HTTP. The sender cannot see the progress of such an RPC, because the
  * kernel has buffered all of it.
  */
 export class AnsweringPeers {

@@ -32,7 +32,7 @@ export type MemberAnswer = (
 ) & {
   /** The timestamp of the log entry that produced this answer, if there is such an entry. */
   readonly time?: number | undefined;
-  /** The encoded result of a read that another process has requested (`isRemote`). Releases before 0.5 set `value` instead. */
+  /** The encoded result of a read that another process has requested (`isRemote`). */
   readonly remote?: MethodAnswer;
 };
 

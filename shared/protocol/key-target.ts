@@ -1,6 +1,6 @@
 /**
  * The query parameter that repeats the key of /v1/kv/KEY. Proxies normalize a path but not a query, so a node can refuse a
- * request whose key was changed on the way. Releases before 0.7 ignore it.
+ * request whose key was changed on the way.
  */
 export const SENT_KEY = "sent-key";
 

@@ -28,7 +28,7 @@ export const TOKEN_PROTOCOL = "raft-lite.token.";
 
 /**
  * Flow control of a socket, which the platform lacks. A client that offers this subprotocol reports the length of the
- * results that it has received since its last report, as `ack LENGTH`. Members of release 0.5 ignore both.
+ * results that it has received since its last report, as `ack LENGTH`.
  */
 export const ACKS_PROTOCOL = "raft-lite.acks";
 export const ACK_PREFIX = "ack ";

@@ -392,7 +392,7 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[
   RequestVoteResponse: [
     term,
     flags(["must", "voteGranted"], ["may", "preVote"]),
-    // The term of the vote request. Release 0.1 does not send it.
+    // The term of the vote request.
     count("requestTerm", "term"),
   ],
   TimeoutNow: [term],

@@ -164,7 +164,7 @@ test("one change does not walk through the known entries", () => {
 
 test.each<[string, boolean, (index: number) => Script]>([
   ["keys come and go", false, (index) => delta(index, [], ["p/brief"])],
-  ["keys come and go at an earlier release", false, (index) => list(null, index)],
+  ["unchanged lists name no cluster", true, (index) => list(null, index)],
   ["a node returns early without a change", true, (index) => delta(index, [])],
   ["a cache repeats a deletion", true, () => delta(2, [], ["p/brief"])],
 ])("if %s, `changes` backs off: %s", async (_name, backsOff, answerAt) => {
