@@ -1,4 +1,5 @@
 import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
@@ -58,6 +59,10 @@ async function worksBeyondTtl(holder: Running): Promise<void> {
   const wanted = holder.count(WORKING) + LINES_PER_TTL + 2;
   await until("the holder outlasts its TTL", () => holder.count(WORKING) >= wanted || holder.ending);
   expect(holder.ending, holder.transcript()).toBeNull();
+}
+
+async function forward(request: IncomingMessage): Promise<Response> {
+  return await fetch(url + request.url, { method: request.method!, body: (await text(request)) || null });
 }
 
 async function sessionsOf(node: string): Promise<string[]> {
@@ -154,7 +159,7 @@ describe.skipIf(PYTHON === null).concurrent("the guide's Python examples", { tim
   test("a waiter gets the lock and its token after the response to its acquire is lost", async () => {
     let lostToken = 0;
     await using proxy = createServer(async (request, response) => {
-      const reply = await fetch(url + request.url, { method: "PUT", body: await text(request) });
+      const reply = await forward(request);
       const body = await reply.text();
       lostToken = Number(reply.headers.get("raft-lock-token"));
       if (lostToken > 0) response.destroy();
@@ -189,6 +194,20 @@ describe.skipIf(PYTHON === null).concurrent("the guide's Python examples", { tim
     await program.ended();
     expect(program.stderr).toContain("record holds data");
     expect((await client.get("record"))?.text()).toBe("data");
+  });
+
+  test("a lock keeps data that is written just after it has read the key", async () => {
+    await using proxy = createServer(async (request, response) => {
+      const reply = await forward(request);
+      if (request.method === "GET") await client.put("late", "data", { cas: 0 });
+      response.writeHead(reply.status, { "raft-code": reply.headers.get("raft-code") ?? "" });
+      response.end(await reply.text());
+    });
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    const program = await contender("late", [`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`]);
+    await program.ended();
+    expect(program.stderr).toContain("late holds data");
+    expect((await client.get("late"))?.text()).toBe("data");
   });
 
   test("a holder stops when its session is destroyed or its key is deleted", async () => {
