@@ -12,6 +12,8 @@ type ResponseHead = Pick<Response, "status"> & { readonly headers: Pick<Headers,
 export class Clusters {
   /** True while a URL leads to a cluster that has never been the client's own. */
   hasConflict = false;
+  /** True during a leader search. If its request vanishes, as a Worker's can, that costs probes only until a URL responds. */
+  isSearching = false;
   /** The time of the last successful call, by the wall clock, because the monotonic one may pause while the machine sleeps. */
   reachedAt = 0;
   #own: string | null = null;
@@ -51,8 +53,9 @@ export class Clusters {
     return (this.#named.get(url) ?? this.#own) !== this.#own;
   }
 
-  /** Whether the client has a cluster, and does not know that `url` leads to it. */
+  /** Whether the client has a cluster or is about to find one, and does not know that `url` leads to it. */
   isUnverified(url: string): boolean {
+    if (this.isSearching && this.#named.size === 0) return true;
     const id = this.#named.get(url);
     return this.#own !== null && id !== null && id !== this.#own;
   }

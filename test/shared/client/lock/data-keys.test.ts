@@ -85,6 +85,7 @@ test("a client refuses its own put to a name for as long as it holds it", async 
     () => client.txn([{ verb: "set", key: "job", value: "data" }]),
     () => client.txn([{ verb: "cas", key: "job", value: "data", index: lock.token }]),
     () => client.update("job", change),
+    () => client.register("job", "data"),
     () => client.command("SET job=data"),
   ])
     await expect(put()).rejects.toMatchObject({ code: "bad-key", outcome: "none" });

@@ -58,6 +58,16 @@ test("a client with URLs of two clusters fails from its first call, and works ag
   expect(await read()).toBe("old");
 });
 
+test("the concurrent first writes of a client change at most one cluster", async () => {
+  const { client, get, targets, unrelated } = await stage(2);
+  targets[1] = await unrelated();
+  const keys = ["a", "b", "c", "d", "e"];
+  const puts = await get(Promise.allSettled(keys.map((key) => client.put(key, "new"))));
+  const changed = targets.filter((machine) => keys.some((key) => machine!.store.get(key) !== null));
+  expect(changed.length).toBeLessThan(2);
+  for (const put of puts) if (put.status === "rejected") expect(put.reason).toMatchObject(FOREIGN);
+});
+
 test.for<[string, (client: Client) => Promise<unknown>]>([
   ["read", (client) => client.get("key")],
   ["stale read", (client) => client.get("key", { stale: true })],
