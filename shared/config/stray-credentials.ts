@@ -1,4 +1,4 @@
-import { bareName } from "../protocol/stray-guard.ts";
+import { bareName } from "../util/bare-name.ts";
 import { usageError } from "./usage-error.ts";
 
 const PROTECTS = /^(?:raft)?(?:(?:token|secret)s?(?:file)?|tls(?:cert|key|ca)?)$/;

@@ -1,4 +1,4 @@
-import { bareName } from "../protocol/stray-guard.ts";
+import { bareName } from "./bare-name.ts";
 
 /**
  * The names of a type's options. The compiler rejects a list with a missing or an extra name. A name that is false is accepted,
