@@ -9,7 +9,7 @@ test("a group has compacted its log after 450 writes, and still shows the newest
   const platform = new VirtualPlatform();
   const groups = createRaftGroups(class {}, { env: platform.env });
   platform.Class = groups.Member;
-  const client = createClient({ nodes: ["https://site.example/g/room"], fetch: groups.fetch });
+  const client = createClient({ nodes: ["https://example.com/g/room"], fetch: groups.fetch });
   const { log } = await platform.run(async () => {
     for (let round = 0; round < 15; round++)
       await Promise.all(Array.from({ length: 30 }, (_, n) => client.put(`key${n}`, String(round))));

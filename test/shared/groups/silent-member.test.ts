@@ -214,7 +214,7 @@ describe.for(SITUATIONS)(
       let current = createWorker();
       const isAlwaysNew = isolate === "new" && !(host === "cluster" && call.isUnkeyed);
       const worker = () => (isAlwaysNew ? createWorker() : current);
-      const url = "https://site.example/g/room";
+      const url = "https://example.com/g/room";
       const options = { nodes: [url], fetch: (request: Request) => worker().fetch(request) };
       const scene: Scene = {
         client: createClient(options),
@@ -266,7 +266,7 @@ describe.for([
         const createWorker = deploy(platform, host);
         const warm = createWorker();
         const fetch = (request: Request) => (isolate === "new" ? createWorker() : warm).fetch(request);
-        const client = createClient({ nodes: ["https://site.example/g/room"], fetch });
+        const client = createClient({ nodes: ["https://example.com/g/room"], fetch });
         await platform.run(async () => {
           await client.put("key", "1", { timeoutMs: 60_000 });
           await pause(3000);
