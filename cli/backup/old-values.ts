@@ -44,7 +44,7 @@ function* removing(sql: SqlStorage, log: LogStore, tables: TableMaintenance): Ge
       const parts = getOrAdd(sparse, entry, () => new Map());
       if (size > 0) parts.set(start, size);
     }
-    const isNeeded = Object.assign((index: LogIndex) => sparse.has(index), { sparse });
+    const isNeeded = Object.assign((index: LogIndex) => sparse.has(index), { sparse, erases: true });
     while (reached < end) {
       reached = log.sweep(reached, end, isNeeded);
       yield;

@@ -19,7 +19,7 @@ export interface Moment {
 
 /**
  * A handler's only permitted input besides its state and argument. The random values are the same on every node and on every
- * replay. They are not secret.
+ * replay. A `defineObject` handler runs only once, and gets the platform's own.
  */
 export interface CommandMoment extends Moment {
   /** A deterministic replacement for `Math.random`. */

@@ -1,5 +1,6 @@
 import type { ErrorCode } from "../error-codes.ts";
 import { RaftLiteError } from "../errors.ts";
+import { deliberate } from "./program-failure.ts";
 
 /**
  * The result that a state machine returns to reject a command without changing anything. Like any other result, it is
@@ -15,14 +16,22 @@ export interface Refusal {
   readonly details?: Readonly<Record<string, unknown>>;
 }
 
-/** The refusals that `refusal` has created, each with the cause of its error. */
+/** The refusals that this module has created, each with the exception behind it, if any. */
 const madeRefusals = new WeakMap<object, unknown>();
 /** Results that have the fields of a refusal, but are ordinary results. */
 const lookalikes = new WeakSet<object>();
 
 export function refusal(error: RaftLiteError): Refusal {
   const made = { refused: error.code, message: error.message, status: error.status };
-  madeRefusals.set(made, error.cause);
+  if (deliberate(error) !== error) Object.assign(made, { details: { deliberate: true } });
+  madeRefusals.set(made, undefined);
+  return made;
+}
+
+/** The result of a command whose handler threw `exception`. Remote callers do not get `message`. */
+export function commandFailure(message: string, exception: unknown): Refusal {
+  const made: Refusal = { refused: "command-failed", message, status: 500 };
+  madeRefusals.set(made, exception);
   return made;
 }
 
@@ -75,6 +84,6 @@ export function refusalError({ refused, message, status, details: own }: Refusal
       ? own
       : status < 500
         ? { outcome: "none" }
-        : { outcome: "unknown", applied: true };
+        : { outcome: "unknown", applied: true, ...(own?.deliberate === true && { deliberate: true }) };
   return new RaftLiteError(refused, message, { status, details });
 }

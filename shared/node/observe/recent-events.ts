@@ -1,3 +1,4 @@
+import { SEE_THE_LOG } from "../../protocol/program-failure.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Clock } from "../ports.ts";
 import type { NodeEvent } from "./events.ts";
@@ -46,7 +47,7 @@ export class RecentEvents {
     if (trace.type === "candidate") this.voters = [];
     if (trace.type === "vote-received") this.voters = [...this.voters, trace.from];
     this.#count++;
-    if (this.#events.push(event) > MAX_EVENTS) this.#events.shift();
+    if (this.#events.push({ ...event, trace: withoutException(trace) }) > MAX_EVENTS) this.#events.shift();
   }
 
   /** Returns the events with a number above `after`, oldest first. */
@@ -60,4 +61,10 @@ export class RecentEvents {
       text: logText(id, trace),
     }));
   }
+}
+
+/** Remote callers read these events, so they must not quote a program's exception. */
+function withoutException(trace: RecentTrace): RecentTrace {
+  if (trace.type === "program-failed") return { ...trace, error: SEE_THE_LOG };
+  return trace.type === "state-not-stored" ? { ...trace, reason: SEE_THE_LOG } : trace;
 }

@@ -1,5 +1,6 @@
 import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { Uses } from "../context/node-context.ts";
+import { bugText } from "../state-machine/bug-text.ts";
 import type { CommandRunner, ProgramProblem } from "../state-machine/command-runner.ts";
 import { runnerOf } from "../state-machine/hooks.ts";
 import type { UndecidedCommands } from "./undecided-commands.ts";
@@ -55,8 +56,15 @@ export class ProgramCompatibility {
   poll(now: number): void {
     const { raft, reporter, applier } = this.#context;
     const { problem } = this;
-    if (problem !== null && problem.message !== this.#reported)
+    if (problem !== null && problem.message !== this.#reported) {
       reporter.report({ type: "notice", message: problem.message });
+      if (problem.bug !== undefined)
+        reporter.report({
+          type: "program-failed",
+          what: "The legacy definition",
+          error: bugText(problem.bug),
+        });
+    }
     this.#reported = problem?.message ?? null;
     const isUnfit = problem !== null || applier.lacksLevel;
     if (isUnfit !== raft.isDemoted) raft.step({ type: "demote", isDemoted: isUnfit }, now);

@@ -1,4 +1,4 @@
-import { messageOf, RaftLiteError } from "../../errors.ts";
+import { RaftLiteError } from "../../errors.ts";
 import type { Command } from "../../node/state-machine/command.ts";
 import type { FrozenFailure } from "../../node/state-machine/hooks.ts";
 import { FAILED_ON_FROZEN } from "../../node/state-machine/hooks.ts";
@@ -26,6 +26,8 @@ export class LegacyState {
   isEmpty = true;
   /** Why the legacy state is unavailable; null if it is available. */
   problem: string | null = null;
+  /** The exception behind `problem`, for the node's log. */
+  bug: unknown;
 
   constructor(program: LegacyProgram | undefined) {
     this.#program = program;
@@ -75,7 +77,8 @@ export class LegacyState {
       this.problem =
         "This data was written with defineStateMachine and has not been converted yet: pass that definition to defineObject as `legacy`";
     } catch (error) {
-      this.problem = `The definition in \`legacy\` cannot read ${what} (${messageOf(error)}): it must be the one that wrote this data`;
+      this.bug = error;
+      this.problem = `The definition in \`legacy\` cannot read ${what}: it must be the one that wrote this data. See the node's log`;
     }
     return undefined;
   }

@@ -1,6 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { writeCompactBackup } from "../../../cli/backup/compact-backup.ts";
 import { fetchBackup } from "../../../cli/backup/fetch-backup.ts";
@@ -65,6 +66,17 @@ describe("a backup of the store", { tags: "long" }, () => {
   test("holds no deleted or overwritten value, and restores the same keys", async () => {
     await writeCompactBackup(join(root, "running"), () => fetchBackup(node.url, null), options);
     expect((await restoredText("running")).match(/OLD-\w+/g)).toBeNull();
+  });
+
+  test("holds no checksum of a write, which would confirm a guess at an old value", async () => {
+    const [file, directory] = [join(root, "checksums"), join(root, "checksums-restored")];
+    await writeCompactBackup(file, () => fetchBackup(node.url, null), options);
+    const marks = [...readFileSync(file, "latin1").matchAll(/\["[0-9a-f]{16,}-\d+",\d+,(-?)\d+/g)];
+    expect(new Set(marks.map(([, sign]) => sign))).toEqual(new Set([""]));
+    await restoreDirectory(file, { directory, id: "N", address: "http://127.0.0.1:8000" });
+    using database = new DatabaseSync(join(directory, "raft.sqlite"));
+    const floors = database.prepare("SELECT DISTINCT origin_floor FROM entries WHERE origin_node LIKE '#%'");
+    expect(floors.all()).toEqual([{ origin_floor: 0 }]);
   });
 
   test("is a plain copy, with a warning, if there is no temporary space", async () => {
