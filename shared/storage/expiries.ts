@@ -18,6 +18,8 @@ export interface KeyRange {
     readonly after: string | null;
     readonly isReverse: boolean;
   } | null;
+  /** Whether keys of the page may be deleted before it is read. A search must then go on to the prefix's end. */
+  readonly mayShrink?: () => boolean;
   /** The reader sees only the prefix's keys that have changed after this index, so a search may skip the others. */
   readonly changedAfter?: number | undefined;
 }
@@ -73,8 +75,8 @@ export interface Expiries {
 
   // ---- keys that a read or a condition must not see ----
 
-  /** Returns the keys that a command reads, or on which it has a condition. Never throws. */
-  observedBy(command: CommandBytes): readonly KeyRange[];
+  /** Returns the keys that a command reads, or on which it has a condition. `unapplied` precede it. Never throws. */
+  observedBy(command: CommandBytes, unapplied: () => Iterable<CommandBytes>): readonly KeyRange[];
   /**
    * Yields the keys in `ranges` that expire at or before `time`, in short steps. An empty step precedes more work. Entries may
    * be applied between steps.

@@ -1,6 +1,7 @@
 import type { HttpContext } from "../../../shared/http/context.ts";
 import { currentIndex } from "../../../shared/http/kv/consul-index.ts";
 import { readMeter } from "../../../shared/http/kv/value-reads.ts";
+import { withoutExpired } from "../../../shared/http/kv/without-expired.ts";
 import { READ_BYTES_PER_STEP } from "../../../shared/http/pacer.ts";
 import { StateLine } from "./state-line.ts";
 import type { StreamWatcher } from "./watcher.ts";
@@ -35,17 +36,17 @@ export class KeyFeed {
     });
   }
 
-  /** Returns the key's current state. Throws what the store's `get` throws. */
-  line(): StateLine {
-    const known = this.#line?.deref();
+  /** Returns the key's current state. Throws what the store's `get` throws. For `expiredUpTo`, see `ReadPoint`. */
+  line(expiredUpTo?: number): StateLine {
+    const known = expiredUpTo ? undefined : this.#line?.deref();
     if (known !== undefined) return known;
     const { store, pacer } = this.#context;
     const stepsRead = readMeter(store);
-    const found = store.get(this.#key);
+    const found = withoutExpired(store, expiredUpTo, () => store.get(this.#key));
     const row = found && { key: this.#key, ...found };
     const line = new StateLine(row, currentIndex(this.#context));
     pacer.spend(stepsRead() + 2 * stepsToWrite(line));
-    this.#line = new WeakRef(line);
+    if (!expiredUpTo) this.#line = new WeakRef(line);
     return line;
   }
 

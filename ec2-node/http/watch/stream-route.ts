@@ -61,7 +61,7 @@ class WatchStreams {
     const waitMs = waitTimeMs(parameter(request, "wait") ?? DEFAULT_WAIT);
     const asked = await checkedRead<ReadRequest>(context, request, named, false);
     // `?index` has no effect: the first line comes at once, and carries its own index.
-    await untilReadable(context, { ...asked, blocking: null }, options);
+    const { read } = await untilReadable(context, { ...asked, blocking: null }, options);
     const headers = (index: number): Record<string, string> => ({
       "content-type": STREAM_TYPE,
       ...readHeaders(context, index, asked.isStale),
@@ -81,7 +81,7 @@ class WatchStreams {
       context.accessOf(request).check("read", asked.key);
       const opened = this.#open(request, asked.key, waitMs, slot);
       stream = opened.stream;
-      const line = opened.feed.line();
+      const line = opened.feed.line(read.expiredUpTo);
       const index = currentIndex(context);
       steps = stepsToWrite(line);
       if (!stream.begin(line, index))

@@ -8,6 +8,7 @@ import { currentIndex } from "./consul-index.ts";
 import type { ReadRequest } from "./kv-parameters.ts";
 import { kvReply, readHeaders, rowText } from "./kv-reply.ts";
 import { readMeter } from "./value-reads.ts";
+import { withoutExpired } from "./without-expired.ts";
 
 /** GET /v1/kv/PREFIX?recurse&page-size=N: one page of a list. */
 
@@ -35,7 +36,7 @@ export function pageRequest(request: RoutedRequest): PageRequest | null {
  */
 export async function pageReply(
   context: HttpContext,
-  { key, isStale }: ReadRequest,
+  { key, isStale, expiredUpTo }: ReadRequest,
   page: PageRequest,
 ): Promise<Response | null> {
   const { pacer } = context;
@@ -57,6 +58,6 @@ export async function pageReply(
     }
   }
   await pacer.turn();
-  const body = jsonArrayBody(items(), pacer, around)!;
+  const body = withoutExpired(store, expiredUpTo, () => jsonArrayBody(items(), pacer, around)!);
   return kvReply(context, body, readHeaders(context, index, isStale));
 }

@@ -38,7 +38,9 @@ export class ChangesReplies {
     const { key: prefix, blocking } = asked;
     const named = parameter(request, "changes");
     const cluster = context.node.clusterId;
-    const changes = named === cluster && !asked.isStale ? changesOf(context.store) : undefined;
+    // A key that the read skips is not among the changes, because it has not been deleted.
+    const hasChanges = named === cluster && !asked.isStale && !asked.expiredUpTo;
+    const changes = hasChanges ? changesOf(context.store) : undefined;
     // An index of another cluster says nothing about this store, so there is nothing to wait for.
     const isForeign = cluster !== null && named !== "" && named !== cluster;
     let hasWaited = false;

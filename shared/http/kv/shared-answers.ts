@@ -11,6 +11,7 @@ import type { Piece } from "./list-pieces.ts";
 import { PieceMaker } from "./list-pieces.ts";
 import { ListReader, SharedList, stepsToSend } from "./shared-list.ts";
 import { readMeter } from "./value-reads.ts";
+import { withoutExpired } from "./without-expired.ts";
 
 const encoder = new TextEncoder();
 
@@ -77,7 +78,7 @@ export class SharedAnswers {
     const context = this.#context;
     const { store, pacer } = context;
     const needed = store.lastChange;
-    const text = JSON.stringify([asked.key, asked.form]);
+    const text = JSON.stringify([asked.key, asked.form, asked.expiredUpTo]);
     const question = getOrAdd(this.#questions, text, () => new Question(text));
     question.users++;
     try {
@@ -153,7 +154,7 @@ export class SharedAnswers {
       return this.#keep(question, { body: bytes, modifyIndex, lastChange, moment });
     }
     const moment = readMoment(context, asked);
-    const list = store.openList(asked.key);
+    const list = withoutExpired(store, asked.expiredUpTo, () => store.openList(asked.key));
     const { form } = asked;
     const body = new SharedList(list, this.#kept, (after) => new PieceMaker(store, list, form, after));
     this.#kept.evict(question);

@@ -138,9 +138,10 @@ export class CommandAppender {
 
   /** Returns why a client's command is refused. Otherwise appends the deletions of the expired keys that it would see. */
   #admit(admission: Admission, command: Payload, level: number, now: number): string | null {
-    const reason = admission.refusalOf(command, () => this.#unapplied());
+    const unapplied = () => this.#unapplied();
+    const reason = admission.refusalOf(command, unapplied);
     if (reason !== null || level < LEVEL_WITH_EXPIRY) return reason;
-    const observed = () => expiriesOf(this.#context.options.stateMachine)?.observedBy(command) ?? [];
+    const observed = () => expiriesOf(this.#context.options.stateMachine)?.observedBy(command, unapplied) ?? [];
     const index = this.deleteExpired(observed, now);
     return typeof index === "string" ? index : null;
   }

@@ -49,24 +49,45 @@ export class ExpiredReads {
     const recheck = async (ranges: readonly KeyRange[]) => {
       if (this.#isDue(time)) await this.#remove(ranges, time, clock.now() + timeoutMs);
     };
-    return isDue ? this.#remove(keys, time, deadline).then(() => ({ recheck })) : { recheck };
+    return isDue ? this.#hide(keys, time, deadline).then((skipped) => skipped ?? { recheck }) : { recheck };
+  }
+
+  /** Has the expired keys in `ranges` deleted. Returns null, unless the read must skip other expired keys itself. */
+  async #hide(ranges: readonly KeyRange[], time: number, deadline: number): Promise<Prepared | null> {
+    if (!this.#canDelete) return { expiredUpTo: time };
+    const hasSearched = await this.#remove(ranges, time, deadline);
+    // The search ends with the page. Deletions that are applied before the read may move the page's end beyond that.
+    if (!hasSearched || !ranges.some(({ page }) => page)) return null;
+    const expiredUpTo = await this.#removeFirst(time, deadline);
+    return expiredUpTo > 0 ? { expiredUpTo } : null;
+  }
+
+  /** Reads must work on a disk that has no space even for a deletion. This node's clock then decides alone. */
+  get #canDelete(): boolean {
+    return this.#context.diskQuota.fits(1, true);
   }
 
   #isDue(time: number): boolean {
     return (this.#expiries.nextAt ?? Number.POSITIVE_INFINITY) <= time;
   }
 
-  async #remove(ranges: readonly KeyRange[], time: number, deadline: number): Promise<void> {
+  /** Resolves with whether a prefix was searched key by key. */
+  async #remove(ranges: readonly KeyRange[], time: number, deadline: number): Promise<boolean> {
+    let hasSearched = false;
     for (let pass = 0; pass < MAX_PASSES; pass++) {
       this.#checkRunning();
       let hasChanged = false;
       for (const found of this.#expiries.expiredIn(ranges, time)) {
-        if (found.length === 0) await this.#nextStep();
+        if (found.length === 0) {
+          hasSearched = true;
+          await this.#nextStep();
+        }
         for (const keys of this.#expiries.inBatches(found))
           if (await this.#ask(keys, deadline)) hasChanged = true;
       }
-      if (!hasChanged) return;
+      if (!hasChanged) break;
     }
+    return hasSearched;
   }
 
   /**
@@ -76,8 +97,7 @@ export class ExpiredReads {
   async #removeFirst(time: number, deadline: number): Promise<number> {
     this.#checkRunning();
     while (this.#isDue(time)) {
-      // Reads must work on a disk that has no space even for a deletion. This node's clock then decides alone.
-      if (!this.#context.diskQuota.fits(1, true)) return time;
+      if (!this.#canDelete) return time;
       const keys = this.#expiries.firstDue(time);
       if (keys.length === 0) await this.#nextStep();
       else if (!(await this.#ask(keys, deadline))) break;

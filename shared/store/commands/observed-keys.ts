@@ -1,6 +1,7 @@
 import type { CommandBytes } from "../../storage/admission.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import type { KeyRange } from "../../storage/expiries.ts";
+import { formatOf } from "./formats.ts";
 import { OPERATIONS_SCHEMA } from "./operations.ts";
 import { guardedKeys } from "./placed-operations.ts";
 import { parseCommand } from "./text-commands.ts";
@@ -13,14 +14,22 @@ const decoder = new TextDecoder();
 const READABLE = { size: MAX_READ_ROWS, after: null, isReverse: false };
 
 /** Returns the keys that a command reads, or on which it has a condition. Never throws. */
-export function observedKeys({ schema, bytes }: CommandBytes): readonly KeyRange[] {
-  return unlessMalformed(() => {
+export function observedKeys({ schema, bytes }: CommandBytes, unapplied: () => Iterable<CommandBytes>): readonly KeyRange[] {
+  return unlessMalformed<KeyRange>(() => {
     if (schema === OPERATIONS_SCHEMA) return guardedKeys(bytes).map((key) => ({ key, isPrefix: false }));
-    if (schema === TRANSACTION_SCHEMA) return observedBySteps(decodeTransaction(bytes));
+    if (schema === TRANSACTION_SCHEMA) return observedBySteps(decodeTransaction(bytes)).map((range) => ({
+        ...range,
+        mayShrink: () => [...unapplied()].some((one) => mayChangeUnder(range.key, one)),
+      }));
     if (schema !== TEXT_SCHEMA) return [];
     const { verb, key } = parseCommand(decoder.decode(bytes));
     return verb === "SET" ? [] : [{ key, isPrefix: false }];
   });
+}
+
+function mayChangeUnder(prefix: string, { schema, bytes }: CommandBytes): boolean {
+  const touched = unlessMalformed(() => formatOf(schema)?.touchedKeys(bytes) ?? []);
+  return touched.some(({ key, isPrefix }) => key.startsWith(prefix) || (isPrefix && prefix.startsWith(key)));
 }
 
 export function observedBySteps(steps: readonly TransactionStep[]): KeyRange[] {

@@ -45,7 +45,7 @@ function* searchChanged(space: KeySpace, prefix: string, revision: number, time:
   if (expired.length > 0) yield expired;
 }
 
-function* search(space: KeySpace, { key: prefix, page }: KeyRange, time: number): Search {
+function* search(space: KeySpace, { key: prefix, page, mayShrink }: KeyRange, time: number): Search {
   let after = page?.after ?? null;
   // A page also tells whether another key follows it.
   for (let wanted = (page?.size ?? Number.POSITIVE_INFINITY) + 1; wanted > 0; ) {
@@ -62,6 +62,7 @@ function* search(space: KeySpace, { key: prefix, page }: KeyRange, time: number)
     }
     if (last === undefined) return;
     after = last.key;
+    if (wanted <= 0 && mayShrink?.()) wanted = Number.POSITIVE_INFINITY;
   }
 }
 

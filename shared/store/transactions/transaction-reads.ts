@@ -2,6 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import type { TransactionStep } from "../commands/transaction.ts";
 import { isOfPrefix, isPut, isRead, MAX_READ_BYTES, MAX_READ_ROWS } from "../commands/transaction.ts";
 import type { KeySpace } from "../key-space/key-space.ts";
+import { isExpired } from "../keys/expiring-key.ts";
 import { valueEntry } from "../keys/key-extra.ts";
 import type { KeyState, KeyValue } from "../keys/key-state.ts";
 import { compareBytes } from "../keys/keys.ts";
@@ -118,7 +119,9 @@ export class TransactionReads {
 
   #keepSingle(): void {
     for (const step of this.#steps.filter((one) => !isOfPrefix(one))) {
-      const state = this.present(step.key);
+      const { expiredUpTo } = this.#space;
+      const stored = this.present(step.key);
+      const state = stored !== null && expiredUpTo > 0 && isExpired(stored, expiredUpTo) ? null : stored;
       this.#single.set(step.key, state);
       // Read the value now. If the key changes, its log entry may be compacted away while the `get-tree` prefixes are being
       // read.

@@ -1,17 +1,18 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { EmbeddedNode } from "../../../../shared/node/requests/embedded-node.ts";
 import { Renewals } from "../../../../shared/node/requests/renewals.ts";
+import type { TransactionResult } from "../../../../shared/store/commands/transaction.ts";
 import { KeySpace } from "../../../../shared/store/key-space/key-space.ts";
 import { Random } from "../../../../sim/random.ts";
 import { SEED } from "../../../support/seed.ts";
 import { HOUR, holders, put, wallTime } from "../../../support/virtual/expiry.ts";
-import { send } from "../../../support/virtual/locks.ts";
+import { REQUEST, send } from "../../../support/virtual/locks.ts";
 import type { Machine } from "../../../support/virtual/machine.ts";
 import { objectCluster, rest } from "../../../support/virtual/objects.ts";
 import { Waiting } from "../../../support/virtual/waiting.ts";
 import type { World } from "../../../support/virtual/world.ts";
 import { cluster } from "../../../support/virtual/world.ts";
-import { create, ONE, TWO } from "../../store/locks/commands.ts";
+import { create, ONE, step, TWO, transaction } from "../../store/locks/commands.ts";
 
 /** Reads and conditions that meet an expired key before the leader's next round has deleted it. */
 
@@ -28,6 +29,7 @@ function request({ code, node, store }: Machine, [method, path, body]: Call) {
 
 const ask = (world: World, machine: Machine, ...call: Call) => world.answer(request(machine, call));
 const txn = (...steps: object[]): Call => ["PUT", "/v1/txn", steps.map((KV) => ({ KV }))];
+const DELETE = { method: "DELETE" };
 const SET = { Verb: "set", Key: "other", Value: "" };
 
 /** Returns a time just after one of the leader's rounds, so that the next one is 190 ms later. */
@@ -194,19 +196,64 @@ test("beside a backlog, a transaction that reads too many keys is refused at onc
   expect([...world.leader.store.scanKeys("old/")].length).toBeGreaterThan(4000);
 });
 
-test("an embedded read works on a disk that has no space even for deletions", async () => {
+test.for([
+  ["a page", ["GET", "/v1/kv/big/?recurse&page-size=1"]],
+  ["a get-tree", txn({ Verb: "get-tree", Key: "big/" })],
+] as const)("%s omits an expired key that a deletion brings into its reach", LONG, async ([, call]) => {
+  const world = await beyondReach();
+  const { code, node, store } = world.leader;
+  const read = node.read.bind(node);
+  vi.spyOn(node, "read").mockImplementationOnce(async (options) => {
+    const point = await read(options);
+    await code.createHandler(node, store)(new Request("http://127.0.0.1/v1/kv/big/a/?recurse", DELETE));
+    return point;
+  });
+  expect((await ask(world, world.leader, ...call)).text.match(/big\/\w+/g)).toEqual(["big/live"]);
+});
+
+test("so does a writing get-tree that follows an unapplied deletion", LONG, async () => {
+  const world = await beyondReach();
+  const { schema, bytes } = transaction(step("delete-tree", "big/a/0/"));
+  void world.leader.node.execute(schema, bytes, REQUEST);
+  const result = await send(world, transaction(step("delete", "other"), step("get-tree", "big/")));
+  const keys = (result as TransactionResult).rows.map(({ key }) => key);
+  expect(keys.filter((key) => !key.startsWith("big/a/"))).toEqual(["big/live"]);
+});
+
+/** Returns a cluster with a backlog, in which the expired `big/code` follows more keys than a transaction may read. */
+async function beyondReach(): Promise<World> {
+  const world = await cluster(["A"]);
+  await world.answer(put(world.leader, "big/live"));
+  for (const [batch, length] of [600, 4050].entries()) {
+    const keys = Array.from({ length }, (_, n) => `big/a/${batch}/${n}`);
+    await world.answer(put(world.leader, keys));
+  }
+  await withBacklog(world, ["big/code"]);
+  await ask(world, world.leader, "GET", "/v1/kv/big/live");
+  expect(holders(world, "big/code")).toBe("A");
+  return world;
+}
+
+test("every kind of read works on a disk that has no space even for deletions", async () => {
   const world = await cluster(["A"]);
   const machine = world.leader;
   machine.crash();
   machine.disk = { used: 0, quota: 2 ** 30, free: 2 ** 30 };
   await machine.start();
   await world.answer(put(machine, "live"));
-  await world.answer(put(machine, "code", { inMs: 5000 }));
+  await world.answer(put(machine, "code/ann", { inMs: 5000 }));
   machine.disk = { ...machine.disk, free: 0 };
   await world.run(6000);
   const read = new EmbeddedNode(machine.node, machine.store).read((one) => [...one.scanKeys("")]);
   expect(await world.answer(new Waiting(read))).toEqual(["live"]);
-  expect(holders(world, "code")).toBe("A");
+  for (const [name, call] of Object.entries(READS)) {
+    if (/writing|command/.test(name)) continue;
+    const { status, text } = await ask(world, machine, ...call);
+    expect(status, name).toBeLessThan(500);
+    expect(text, name).not.toMatch(/^v$|dg==|\["code/);
+  }
+  expect((await ask(world, machine, "GET", "/v1/kv/?keys")).text).toMatch(/^\["live"]/);
+  expect(holders(world, "code/ann")).toBe("A");
 });
 
 test("many reads of one expired key cost one entry, and reads of other keys none", async () => {
