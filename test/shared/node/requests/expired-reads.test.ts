@@ -208,7 +208,8 @@ test.for([
     await code.createHandler(node, store)(new Request("http://127.0.0.1/v1/kv/big/a/?recurse", DELETE));
     return point;
   });
-  expect((await ask(world, world.leader, ...call)).text.match(/big\/\w+/g)).toEqual(["big/live"]);
+  const { text } = await world.answer(request(world.leader, call));
+  expect(text.match(/big\/\w+/g)).toEqual(["big/live"]);
 });
 
 test("so does a writing get-tree that follows an unapplied deletion", LONG, async () => {
