@@ -274,7 +274,8 @@ function checkLists(options: Pick<StartNodeOptions, keyof typeof LIST_ITEMS>): v
 function checkTls(tls: TlsSettings): void {
   const { certFile, keyFile, caFile = "", optional = false, ...unknown } = { ...tls };
   const hasPaths = [certFile, keyFile, caFile].every((path) => typeof path === "string");
-  if (hasPaths && typeof optional === "boolean" && Object.keys(unknown).length === 0) return;
+  const hasUnknown = Object.values(unknown).some((value) => value !== undefined);
+  if (hasPaths && typeof optional === "boolean" && !hasUnknown) return;
   throw usageError(
     "tls requires the paths certFile and keyFile; its only other fields are caFile and optional",
   );

@@ -7,6 +7,7 @@ test.each([
   [{ peer: ["B=127.0.0.1:9002"] }, 'startNode has no option "peer"; use peers'],
   [{ tokenFile: "token" }, "use secret, token or tls"],
   [{ timings: { heartbeat: 50 } }, "use heartbeatMs"],
+  [{ tls: { certFile: "node.pem", keyFile: "key.pem", ca: "ca.pem" } }, "caFile and optional"],
   [{ id: 1 }, 'id must be a string, such as "A"'],
   [{ port: "9001" }, 'port: "9001" is a string; pass a number'],
   [{ peers: "127.0.0.1:9002" }, 'peers must be an array of strings, such as ["B=HOST:PORT"]'],
@@ -22,4 +23,7 @@ test.each([
 test("`startNode` refuses a function, and ignores an undefined option", () => {
   expect(() => readStartNodeOptions((() => REQUIRED) as never)).toThrow("takes an options object");
   expect(readStartNodeOptions({ ...REQUIRED, ...({ peer: undefined } as object) }).id).toBe("A");
+  const tls = { certFile: "node.pem", keyFile: "key.pem", ca: undefined };
+  const timings = { heartbeat: undefined } as object;
+  expect(readStartNodeOptions({ ...REQUIRED, tls, timings }).id).toBe("A");
 });

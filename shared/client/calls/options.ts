@@ -43,8 +43,8 @@ const CALLBACK_ADVICE: ReadonlyMap<string, string> = new Map([
   ["watch", "iterate over its result with for await"],
   ["changes", "iterate over its result with for await"],
   ["scan", "iterate over its result with for await"],
-  ["lock", "to run a function under the lock, call elect(name, callback)"],
-  ["tryLock", "to run a function under the lock, call elect(name, callback)"],
+  ["lock", "to run a function under the lock, call elect(name, callback, options)"],
+  ["tryLock", "to run a function under the lock, call elect(name, callback, options)"],
 ]);
 
 /**
@@ -65,4 +65,14 @@ export function checkOptions(
   if (!("cas" in (given as object)) || (given as { cas: unknown }).cas !== undefined) return;
   const where = known.cas ? "" : `, and ${place} takes none`;
   throw badInput("bad-cas", `cas is undefined${where}; for a missing key, pass 0`);
+}
+
+/** Like `checkOptions`, but also refuses a callback after the options, which is where the Web Locks API takes one. */
+export function checkLastOptions(
+  place: string,
+  given: unknown,
+  known: Readonly<Record<string, boolean>>,
+  next: unknown,
+): void {
+  checkOptions(place, typeof next === "function" ? next : given, known);
 }

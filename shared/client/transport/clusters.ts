@@ -48,6 +48,11 @@ export class Clusters {
     this.#findConflict();
   }
 
+  /** True until a response has shown where any URL leads. */
+  get isBlank(): boolean {
+    return this.#named.size === 0;
+  }
+
   /** Whether `url` last led to a cluster other than the client's own. */
   isOther(url: string): boolean {
     return (this.#named.get(url) ?? this.#own) !== this.#own;
@@ -55,7 +60,7 @@ export class Clusters {
 
   /** Whether the client has a cluster or is about to find one, and does not know that `url` leads to it. */
   isUnverified(url: string): boolean {
-    if (this.isSearching && this.#named.size === 0) return true;
+    if (this.isSearching && this.isBlank) return true;
     const id = this.#named.get(url);
     return this.#own !== null && id !== null && id !== this.#own;
   }

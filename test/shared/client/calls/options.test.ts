@@ -112,7 +112,8 @@ test.each<[keyof typeof PLACES, string, string]>([
 test.each<[Call, unknown, string]>([
   [METHODS.watch, () => 1, "for await"],
   [METHODS.changes, () => 1, "for await"],
-  [METHODS.lock, () => 1, "elect(name, callback)"],
+  [METHODS.lock, () => 1, "elect(name, callback, options)"],
+  [(client, keys) => client.watch(keys), ["a"], 'watch("KEY") or watch({ prefix })'],
   [(client, key) => client.get(key), ["users", 1], '"users/1"'],
   [(client, prefix) => client.list(prefix), { prefix: "a" }, 'pass it as in "app/"'],
   [(client, prefix) => client.deleteAll(prefix), undefined, "the prefix is of type undefined"],
@@ -126,6 +127,18 @@ test.each<[Call, unknown, string]>([
   [(_, nodes) => createClient({ nodes }), A, '["http://127.0.0.1:8000"]'],
 ])("an argument of the wrong form is answered with the right one (%#)", async (call, given, advice) => {
   expect(await errorOf(call, given)).toMatchObject({ message: expect.stringContaining(advice) });
+});
+
+test.each([
+  ["lock", "elect(name, callback, options)"],
+  ["tryLock", "elect(name, callback, options)"],
+  ["elect", "elect(name, callback, options)"],
+  ["watch", "for await"],
+  ["changes", "for await"],
+] as const)("%s refuses a callback after its options", async (method, advice) => {
+  const call: Call = (client, options) => Reflect.apply(client[method], client, ["a", options, () => 1]);
+  for (const options of [{}, undefined])
+    expect(await errorOf(call, options)).toMatchObject({ message: expect.stringContaining(advice) });
 });
 
 test("an undefined `put` or `delete` in an operation counts as absent", async () => {

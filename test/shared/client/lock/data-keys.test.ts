@@ -48,6 +48,17 @@ test("a key that becomes data between the read and the acquisition is kept", asy
   expect((await get(other.get("job")))?.text()).toBe("data");
 });
 
+test("`tryLock` acquires a name whose data is deleted between the failed check and the read", async () => {
+  const { client, other, get, link, send } = await twoClients();
+  await get(other.put("job", "data"));
+  link.send = async (request) => {
+    const reply = await send(await withoutAcquire(request));
+    if (reply.status === 409) await other.delete("job");
+    return reply;
+  };
+  expect(await get(client.tryLock("job"))).not.toBeNull();
+});
+
 test("a waiter is refused if data takes the holder's place", async () => {
   const { client, other, get, world } = await twoClients();
   const held = await get(other.lock("job"));

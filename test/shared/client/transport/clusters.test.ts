@@ -1,7 +1,10 @@
 import { expect, test } from "vitest";
 import { Client } from "../../../../shared/client/client.ts";
+import { connect } from "../../../../shared/client/object/connect.ts";
 import type { Send } from "../../../../shared/client/transport/exchange.ts";
 import { CLUSTER_HEADER, RESTORED_HEADER } from "../../../../shared/protocol/cluster-headers.ts";
+import { TYPED_VALUE_TYPE } from "../../../../shared/protocol/object-calls.ts";
+import type { till } from "../../../support/remote-object.ts";
 import { begin, partsOf, restored } from "../../../support/virtual/backups.ts";
 import type { Machine } from "../../../support/virtual/machine.ts";
 import { twoClients } from "../lock/support.ts";
@@ -66,6 +69,20 @@ test("the concurrent first writes of a client change at most one cluster", async
   const changed = targets.filter((machine) => keys.some((key) => machine!.store.get(key) !== null));
   expect(changed.length).toBeLessThan(2);
   for (const put of puts) if (put.status === "rejected") expect(put.reason).toMatchObject(FOREIGN);
+});
+
+test("the concurrent first calls of an object's handle reach one cluster", async () => {
+  const called = new Set<string>();
+  const fetch: Send = async ({ url, method }) => {
+    const { port } = new URL(url);
+    if (method !== "GET") called.add(port);
+    const headers = { "content-type": TYPED_VALUE_TYPE, [CLUSTER_HEADER]: `cluster-${port}` };
+    return new Response('{"result":1}', { headers });
+  };
+  const shop = connect<typeof till>({ nodes: ["http://127.0.0.1:9000", "http://127.0.0.1:9001"], fetch });
+  expect(await Promise.all([shop.count(), shop.count(), shop.count()])).toEqual([1, 1, 1]);
+  await expect(Promise.all([shop.count(), shop.count()])).rejects.toMatchObject(FOREIGN);
+  expect(called.size).toBe(1);
 });
 
 test.for<[string, (client: Client) => Promise<unknown>]>([
