@@ -9,7 +9,8 @@ import { putRequest } from "../kv/kv-parameters.ts";
 import { indexHeaders, kvReply } from "../kv/kv-reply.ts";
 import { badParameter, parameter } from "../parameters.ts";
 
-const SESSION_ADVICE = "pass the ID of a live session, from PUT /v1/session/create";
+/** Short, because the `consul` npm package discards an error's text of 80 characters or more. */
+const SESSION_ADVICE = "see /v1/session/create";
 
 /**
  * PUT /v1/kv/KEY with `?acquire`, `?release` or `?cas`, run as a one-step transaction. The response to an acquisition

@@ -204,7 +204,7 @@ test("`locks` lists each lock once with the leader's expiry time, and `kv export
 test("`kv export` omits keys that only represent a lock, and `kv import` writes only the keys that differ", async () => {
   await using _plain = await client.lock("same/leader");
   await using overwritten = await client.lock("same/other");
-  await client.put("same/other", "an address");
+  expect(await kv("put", "same/other", "an address")).toMatchObject(SILENT);
   await client.txn([{ verb: "lock", key: "same/held", value: "data", session: overwritten.session }]);
   // Together, these values exceed the read limit of one transaction.
   const large = [1, 2, 3, 4, 5].map((at) => `same/large${at}`);

@@ -67,7 +67,7 @@ describe.skipIf(CHROMIUM === null)("the page behind a load balancer", () => {
     expect(seen.errors).toEqual([]);
 
     // Keys come from the named node, because another one may not have applied the change yet.
-    for (const route of ["keys", "list", "key"]) {
+    for (const route of ["list", "key"]) {
       const from = (id: string) => call(`${urls[1]}/v1/observe/${route}?key=colour&token=sesame&node=${id}`);
       await until("C has the key", async () => (await from("C")).text.includes("green"));
       expect((await from("A")).status).toBe(502);

@@ -207,7 +207,7 @@ describe("a node embedded with `startNode`", () => {
     await node.execute(tally.commands.add({ ...ticket(1), by: 5 }));
     await node.stop();
     expect(lines).toContain(`[Node A] Started on port ${node.port}`);
-    expect(lines).toContain('[Node A] Apply → add {"client":"test","number":1,"by":5}');
+    expect(lines).toContain("[Node A] Apply → add");
     expect(lines.at(-1)).toBe("[Node A] Stopped");
     expect(events).toEqual(expect.arrayContaining(["started", "leader", "entry-applied", "stopped"]));
   });

@@ -86,6 +86,13 @@ describe("bad input", () => {
     expect((await api.put(path, body)).text).toContain(form);
   });
 
+  test.for<[string, object | string]>([
+    [`kv/a?acquire=${UNKNOWN_SESSION}`, ""],
+    ["session/create", { TTL: 30 }],
+  ])("the refusal of %s is short enough for the npm client to report", async ([path, body]) => {
+    expect((await api.put(path, body)).text.length).toBeLessThan(80);
+  });
+
   test("errors of ordinary key requests stay problem+json, and unsupported Consul routes say that they are unsupported", async () => {
     expect((await api.put("kv/a?cas=x")).body).toMatchObject({ code: "bad-parameter" });
     expect((await api.get("session/list?index=x")).status).toBe(400);
