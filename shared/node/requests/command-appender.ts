@@ -141,7 +141,8 @@ export class CommandAppender {
     const unapplied = () => this.#unapplied();
     const reason = admission.refusalOf(command, unapplied);
     if (reason !== null || level < LEVEL_WITH_EXPIRY) return reason;
-    const observed = () => expiriesOf(this.#context.options.stateMachine)?.observedBy(command, unapplied) ?? [];
+    const observed = () =>
+      expiriesOf(this.#context.options.stateMachine)?.observedBy(command, unapplied) ?? [];
     const index = this.deleteExpired(observed, now);
     return typeof index === "string" ? index : null;
   }

@@ -14,10 +14,14 @@ const decoder = new TextDecoder();
 const READABLE = { size: MAX_READ_ROWS, after: null, isReverse: false };
 
 /** Returns the keys that a command reads, or on which it has a condition. Never throws. */
-export function observedKeys({ schema, bytes }: CommandBytes, unapplied: () => Iterable<CommandBytes>): readonly KeyRange[] {
+export function observedKeys(
+  { schema, bytes }: CommandBytes,
+  unapplied: () => Iterable<CommandBytes>,
+): readonly KeyRange[] {
   return unlessMalformed<KeyRange>(() => {
     if (schema === OPERATIONS_SCHEMA) return guardedKeys(bytes).map((key) => ({ key, isPrefix: false }));
-    if (schema === TRANSACTION_SCHEMA) return observedBySteps(decodeTransaction(bytes)).map((range) => ({
+    if (schema === TRANSACTION_SCHEMA)
+      return observedBySteps(decodeTransaction(bytes)).map((range) => ({
         ...range,
         mayShrink: () => [...unapplied()].some((one) => mayChangeUnder(range.key, one)),
       }));

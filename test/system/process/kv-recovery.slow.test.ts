@@ -59,7 +59,7 @@ function rewritten(backup: Uint8Array, change: (frame: Frame) => Frame): Buffer 
 test("`kv export --from` prints the backup's keys as `kv export` does, without locks and registrations", async () => {
   await using _plain = await client.lock("then/lock");
   await using _overwritten = await client.lock("then/overwritten");
-  await client.put("then/overwritten", "v");
+  await kv("put then/overwritten v");
   const { ID: session } = (await (await fetch(`${url}/v1/session/create`, { method: "PUT" })).json()) as {
     ID: string;
   };
