@@ -1,10 +1,7 @@
-import { copyFileSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
-import type { WriteEntry } from "tar";
-import { create } from "tar";
+import { createSync, WriteEntry } from "tar";
 import { licencesOf } from "./licences.ts";
 import { plainMembers } from "./plain-members.ts";
 
@@ -26,37 +23,20 @@ const FILES: readonly (readonly [name: string, mode: number])[] = [
 
 /** A fixed modification time keeps the build reproducible. It is not 1970, because GNU tar warns about that date. */
 const MODIFIED = new Date("2000-01-01T00:00:00Z");
-/**
- * The offset of the gzip header's OS byte (RFC 1952, 2.3.1). zlib writes the current OS there, so the byte is set to
- * "unknown" to keep the build reproducible.
- */
-const GZIP_OS_AT = 9;
-const GZIP_OS_UNKNOWN = 255;
 
 /** Resolves with the bytes of a .tar.gz. Throws when a dependency in it has no licence file. */
 export async function buildBundle(): Promise<Uint8Array> {
   const { code, modules } = await bundleProgram();
-  const directory = mkdtempSync(join(tmpdir(), "raft-lite-bundle-"));
-  try {
-    writeFileSync(join(directory, "raft-lite.mjs"), code);
-    copyFileSync(join(ROOT, "LICENSE"), join(directory, "LICENSE"));
-    writeFileSync(join(directory, "THIRD-PARTY-LICENSES"), licencesOf(modules));
-    for (const [name] of FILES) copyFileSync(join(SOURCES, name), join(directory, name));
-    const modes = new Map(FILES);
-    const names = readdirSync(directory).sort();
-    // Set the modes in the archive instead of by chmod, because files on Windows have no modes.
-    const onWriteEntry = ({ path, stat }: WriteEntry) => {
-      stat!.mode = modes.get(path) ?? 0o644;
-    };
-    const options = { cwd: directory, portable: true, mtime: MODIFIED, sync: true, onWriteEntry } as const;
-    const archive = create(options, names).read();
-    if (archive === null) throw new Error("tar made nothing");
-    const bytes = gzipSync(archive, { level: 9 });
-    bytes[GZIP_OS_AT] = GZIP_OS_UNKNOWN;
-    return bytes;
-  } finally {
-    rmSync(directory, { recursive: true, force: true });
-  }
+  const entry = (path: string, body: string | Uint8Array, mode = 0o644) =>
+    new WriteEntry({ path, mode, mtime: MODIFIED }, body);
+  const entries = [
+    entry("LICENSE", readFileSync(join(ROOT, "LICENSE"))),
+    entry("THIRD-PARTY-LICENSES", licencesOf(modules)),
+    entry("raft-lite.mjs", code),
+    ...FILES.map(([name, mode]) => entry(name, readFileSync(join(SOURCES, name)), mode)),
+  ];
+  // `portable` keeps the operating system out of the gzip header.
+  return Buffer.concat([...createSync({ portable: true, gzip: { level: 9 } }, entries)]);
 }
 
 async function bundleProgram(): Promise<{ readonly code: string; readonly modules: readonly string[] }> {

@@ -1,7 +1,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { create, extract } from "tar";
+import { createSync, extractSync } from "tar";
 
 /**
  * npm's `postpack`: removes `scripts` from the manifest in the archive. The package does not contain them, and npm 11 warns
@@ -18,11 +18,10 @@ if (existsSync(file) && npm_config_dry_run !== "true") {
   try {
     const paths: string[] = [];
     let mtime: Date | undefined;
-    extract({
+    extractSync({
       file,
       cwd,
-      sync: true,
-      onReadEntry: (entry) => {
+      onEntry: (entry) => {
         paths.push(entry.path);
         mtime = entry.mtime;
       },
@@ -30,7 +29,7 @@ if (existsSync(file) && npm_config_dry_run !== "true") {
     const manifestPath = join(cwd, "package/package.json");
     const { scripts: _, ...manifest } = JSON.parse(readFileSync(manifestPath, "utf8"));
     writeFileSync(manifestPath, `${JSON.stringify(manifest, null, 2)}\n`);
-    create({ file, cwd, sync: true, portable: true, gzip: { level: 9 }, mtime: mtime! }, paths);
+    createSync({ file, cwd, portable: true, gzip: { level: 9 }, mtime: mtime! }, paths);
   } finally {
     rmSync(cwd, { recursive: true, force: true });
   }

@@ -40,7 +40,7 @@ const KEYS_PER_BATCH = 2000;
 
 async function addIdleKeys(cluster: RaftLiteCluster, keys: number): Promise<void> {
   const writer = await openRegistry(addressOf(cluster, await cluster.ready()));
-  for (let next = 0; next < keys; ) {
+  for (let next = 0; next < keys;) {
     const batch = Array.from({ length: KEYS_PER_BATCH }, () => `idle/${String(next++).padStart(7, "0")}`);
     await writer.putAll(batch, "value");
   }

@@ -18,7 +18,7 @@ let isOver = false;
 /** Repeats `call` until the end, and resolves with its longest wait. The wait of a failed call lasts until one succeeds. */
 async function slowestOf(call: () => Promise<unknown>): Promise<number> {
   let slowestMs = 0;
-  for (let since = performance.now(); !isOver; ) {
+  for (let since = performance.now(); !isOver;) {
     const succeeded = await call().then(
       () => true,
       () => false,

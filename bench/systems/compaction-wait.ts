@@ -16,7 +16,7 @@ const IDLE_WINDOWS = 3;
 /** Waits until no node is compacting its log. `cpuMs` returns the CPU time of each node's main thread. */
 export async function untilCompacted(cpuMs: () => readonly number[], withinMs: number): Promise<void> {
   const endAt = performance.now() + withinMs;
-  for (let windowsLeft = 1; windowsLeft > 0; ) {
+  for (let windowsLeft = 1; windowsLeft > 0;) {
     if (performance.now() > endAt) throw new Error(`the nodes are still busy ${withinMs} ms after the load`);
     const [before, startedAt] = [cpuMs(), performance.now()];
     await sleep(WINDOW_MS);

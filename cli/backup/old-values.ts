@@ -37,7 +37,7 @@ function* removing(sql: SqlStorage, log: LogStore, tables: TableMaintenance): Ge
     for (const location of page) sql.exec(INSERT, ...location);
     yield;
   }
-  for (let reached = 0; reached < log.applied; ) {
+  for (let reached = 0; reached < log.applied;) {
     const end = sql.exec<{ entry: number }>(END_OF_PAGE, reached).toArray()[0]?.entry ?? log.applied;
     const sparse = new Map<LogIndex, Map<number, number>>();
     for (const { entry, start, size } of sql.exec<LiveValue>(PAGE, reached, end).toArray()) {

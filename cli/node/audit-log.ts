@@ -129,7 +129,7 @@ export class AuditLog implements NodeAudit {
 
   /** `start` is the offset of the first line. */
   async #write(bytes: Buffer, start: number): Promise<void> {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       try {
         at += await this.#writeSome(bytes.subarray(at));
         this.#isTorn = bytes[at - 1] !== NEWLINE;

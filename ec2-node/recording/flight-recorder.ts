@@ -170,7 +170,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
     const keptBytes = limitBytes - bytes.length;
     if (total === null || total > keptBytes) total = await directory!.prune(keptBytes);
     total += bytes.length;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const { bytesWritten } = await file!.write(bytes, at);
       at += bytesWritten;
     }

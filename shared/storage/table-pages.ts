@@ -48,7 +48,7 @@ export function* readPages(sql: SqlStorage, table: string): Generator<TableRows,
   let limit = 1;
   // Keyset pagination, one key column at a time. With the key (a, b) and the last row (1, 5), first read `a = 1 AND b > 5`,
   // and when no such row is left, `a > 1`. `shared` is the number of columns compared with `=`, or -1 before the first row.
-  for (let shared = -1; ; ) {
+  for (let shared = -1; ;) {
     const bound = last.slice(0, shared + 1);
     const from = `FROM ${quoteName(table)} AS t ${after(key, bound)} ORDER BY ${orderOf(key.slice(Math.max(shared, 0)))}`;
     const count = countWithin(sql, names, `${from} LIMIT ${limit}`, bound, READ_BYTES);

@@ -34,7 +34,7 @@ export function* readTable(
   const query =
     `SELECT ${columns.join(", ")} FROM ${table} WHERE ${key} > ?` +
     `${isNumber ? ` AND ${key} <= ?` : ""} ORDER BY ${key} LIMIT ${together}`;
-  for (let last = after; ; ) {
+  for (let last = after; ;) {
     const found = sql.exec(query, ...(isNumber ? [last, upTo] : [last])).toArray();
     const rows = found.map((row) => columns.map((column) => row[column]!));
     if (rows.length > 0) yield { table, columns, rows };

@@ -54,7 +54,7 @@ export function hasTable(sql: SqlStorage, name: string): boolean {
 export function schemaOf(sql: SqlStorage, names: readonly string[]): SchemaObject[] {
   const all = schemaObjects(sql);
   const chosen = new Set(names.map(foldCase));
-  for (let before = 0; before < chosen.size; ) {
+  for (let before = 0; before < chosen.size;) {
     before = chosen.size;
     for (const view of all) {
       if (view.type === "view" && namesIn(view.sql).some((name) => chosen.has(name)))

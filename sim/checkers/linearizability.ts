@@ -142,7 +142,7 @@ export function refute<Input, Output>(
     let end = -1;
     let failures = 0;
     let effort = lazy;
-    for (let moment = 0; moment < moments.length; ) {
+    for (let moment = 0; moment < moments.length;) {
       const next = pass(standings[moment] as SearchPoint, moments[moment]!, moment <= end ? effort : lazy);
       if (next.configurations.length > 0) {
         moment++;

@@ -128,7 +128,7 @@ async function keepWriting(
 ): Promise<void> {
   const { scheduler } = cluster;
   let committedAt = scheduler.now;
-  for (const end = scheduler.now + 1.3 * boundMs; scheduler.now < end; ) {
+  for (const end = scheduler.now + 1.3 * boundMs; scheduler.now < end;) {
     put({ machines }, bytes, () => {
       committedAt = scheduler.now;
     });

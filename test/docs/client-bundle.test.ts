@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { blocksOf } from "../package/tarball/blocks-of.ts";
 import { run } from "../package/tarball/project.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../support/process/sandbox-test.ts";
 
 /** Runs the embedding guide's esbuild line, and then the bundle, in a folder without node_modules. */
 
@@ -24,7 +24,7 @@ const PROGRAM = `
 function bundleAndRun(directory: string, line: string): string {
   writeFileSync(join(directory, "app.ts"), PROGRAM);
   run("sh", ["-ec", `"${CHECKOUT}"/node_modules/.bin/${line}`], directory);
-  return run(PINNED_NODE, ["app.mjs"], directory);
+  return run(NODE, ["app.mjs"], directory);
 }
 
 test("an ESM bundle of `raft-lite/client/node` works with the guide's banner", { tags: "long" }, ({

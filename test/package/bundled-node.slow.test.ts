@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { build } from "esbuild";
 import { expect } from "vitest";
 import { RELEASE } from "../../shared/release.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../support/process/sandbox-test.ts";
 
 /**
  * Tests that a bundled application runs without Raft Lite's package.json, without node_modules, and (as CommonJS) without
@@ -56,7 +56,7 @@ test.for([
       },
     });
     expect(warnings).toEqual([]);
-    const app = sandbox.run("app", PINNED_NODE, [file]);
+    const app = sandbox.run("app", NODE, [file]);
     expect((await app.ended()).code).toBe(0);
     expect(JSON.parse(app.stdout)).toEqual({
       ...{ value: "5", page: "<!doctype html>", result: 2 },

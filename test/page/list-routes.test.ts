@@ -21,7 +21,7 @@ function asker(store: StoreReader, options: HandlerOptions = {}, node = fakeNode
   /** Fetches all pages of a list, and returns the names on each page. */
   const pages = async (path: string, query: Record<string, string> = {}) => {
     const all: string[][] = [];
-    for (let after: string | undefined = ""; after !== undefined; ) {
+    for (let after: string | undefined = ""; after !== undefined;) {
       const items = await ask(path, { ...query, after });
       all.push(items.flatMap(({ key, folder, id }) => key ?? folder ?? id ?? []));
       after = items.at(-1)?.next;

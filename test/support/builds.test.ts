@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { describe, expect } from "vitest";
 import type { Sandbox } from "./process/sandbox-test.ts";
-import { PINNED_NODE, test } from "./process/sandbox-test.ts";
+import { NODE, test } from "./process/sandbox-test.ts";
 
 const SOURCE = join(import.meta.dirname, "builds.ts");
 
@@ -18,7 +18,7 @@ async function build(sandbox: Sandbox, directory: string, body: string, source =
     appendFileSync(process.argv[1], folder);`;
   const result = join(sandbox.directory, crypto.randomUUID());
   const env = { ...process.env, TEST_BUILDS: directory };
-  await sandbox.run("builder", PINNED_NODE, ["--input-type=module", "-e", program, result], { env }).ended();
+  await sandbox.run("builder", NODE, ["--input-type=module", "-e", program, result], { env }).ended();
   return existsSync(result) ? readFileSync(result, "utf8") : "";
 }
 

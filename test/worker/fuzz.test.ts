@@ -1,5 +1,5 @@
 import { abortAllDurableObjects } from "cloudflare:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { SEED } from "../support/seed.ts";
 import type { ClusterPlan } from "../verification/fuzz/portable/fuzz.ts";

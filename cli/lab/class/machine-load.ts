@@ -31,7 +31,7 @@ export class MachineLoad {
   #probe(): void {
     const beganAt = Date.now();
     const before = process.cpuUsage();
-    for (let usedMs = 0; usedMs < PROBE_CPU_MS; ) {
+    for (let usedMs = 0; usedMs < PROBE_CPU_MS;) {
       const { user, system } = process.cpuUsage(before);
       usedMs = (user + system) / 1000;
     }

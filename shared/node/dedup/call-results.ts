@@ -77,7 +77,7 @@ function simpleText(value: unknown, seen: object[], maxLength: number): string |
 function itemsText(items: readonly unknown[], seen: object[], maxLength: number): string | null {
   if (items.length > MAX_SIMPLE_ITEMS || Object.keys(items).length !== items.length) return null;
   let text = "";
-  for (let at = 0; at < items.length; ) {
+  for (let at = 0; at < items.length;) {
     const item = items[at];
     const first = simpleText(item, seen, maxLength);
     if (first === null || text.length > maxLength) return null;

@@ -40,7 +40,7 @@ export class TableChecksum {
   /** The position of the first name that is not below `name`. */
   #positionOf(name: string): number {
     let low = 0;
-    for (let high = this.#names.length; low < high; ) {
+    for (let high = this.#names.length; low < high;) {
       const middle = (low + high) >>> 1;
       if (this.#names[middle]! < name) low = middle + 1;
       else high = middle;

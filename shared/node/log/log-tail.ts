@@ -169,7 +169,7 @@ export class LogTail {
 
   /** Yields all entries of a range, which may be empty. Reads from storage in batches. */
   *range(first: LogIndex, last: LogIndex): Iterable<LogEntry> {
-    for (let next = first; next <= last; ) {
+    for (let next = first; next <= last;) {
       for (const entry of this.read(next, last, this.#keptBytes)) {
         next = entry.index + 1;
         yield entry;

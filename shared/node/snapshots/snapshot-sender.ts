@@ -161,7 +161,7 @@ function makeBytes(served: Served, offset: number, length: number): void {
   const parts = [served.made.subarray(offset - served.offset)];
   served.offset = offset;
   // Generate more than `length`, to learn whether these bytes are the last. The follower requests nothing after the end frame.
-  for (let made = parts[0]!.length; made <= length && served.index === null; ) {
+  for (let made = parts[0]!.length; made <= length && served.index === null;) {
     const { done, value } = served.frames.next();
     if (done) {
       served.index = value;

@@ -75,7 +75,7 @@ export function* readSnapshot(
 
 function* entryRows(sql: SqlStorage, after: LogIndex, upTo: LogIndex): Generator<TableRows, void> {
   // `rowsAfter` measures hundreds of entries, even if only a few fit. So it gets a range of twice the last page's indexes.
-  for (let last = after, span = upTo - after; last < upTo; ) {
+  for (let last = after, span = upTo - after; last < upTo;) {
     const end = Math.min(upTo, last + span);
     const found = rowsAfter(sql, last, end, TOGETHER_BYTES);
     const next = found.at(-1)?.idx ?? end;

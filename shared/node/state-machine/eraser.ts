@@ -74,7 +74,7 @@ export class Eraser {
       persistence.flush?.();
       dedup.flush(data.time);
       log.saveApplied(Math.max(index, log.applied));
-      for (let reached = 0; reached < index - 1; ) reached = log.sweep(reached, index - 1, NONE_NEEDED);
+      for (let reached = 0; reached < index - 1;) reached = log.sweep(reached, index - 1, NONE_NEEDED);
     });
     persistence.reopen?.(index);
   }

@@ -175,7 +175,7 @@ function setSequence(sql: SqlStorage, table: string, sequence: string): void {
 function movePage(sql: SqlStorage, table: string): boolean {
   const next = `SELECT id, is_last, bytes FROM ${STAGED} WHERE name = ? ORDER BY id LIMIT 1`;
   const parts: Uint8Array[] = [];
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     const [part] = sql
       .exec<{ id: number; is_last: number; bytes: ArrayBuffer }>(next, foldCase(table))
       .toArray();

@@ -108,7 +108,7 @@ export class TableCopies {
 
   *#read(tables: readonly string[], copy: { bytes: number }): Generator<TableRows, void> {
     for (const table of tables) {
-      for (const pages = readPages(this.#sql, table); ; ) {
+      for (const pages = readPages(this.#sql, table); ;) {
         if (!this.#open.has(copy)) throw tooSlowError();
         const { done, value } = pages.next();
         if (done) break;

@@ -23,7 +23,7 @@ export function runsOf(before: readonly unknown[], after: readonly unknown[]): L
   const runs: ListRun[] = [];
   const find = finder(before);
   let expected = 0;
-  for (let at = 0; at < after.length; ) {
+  for (let at = 0; at < after.length;) {
     let best: ListRun = { start: -1, length: 0 };
     const attempt = (start: number): void => {
       const length = start < 0 ? 0 : matchLength(before, start, after, at);

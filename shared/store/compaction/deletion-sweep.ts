@@ -70,7 +70,7 @@ export class DeletionSweep {
    */
   writeSome(rows: number): boolean {
     const minRows = PART_BEYOND * (this.#pending.length - this.#maxWaiting) * ROWS_PER_SEARCH;
-    for (let left = Math.max(rows, minRows); left > 0; ) {
+    for (let left = Math.max(rows, minRows); left > 0;) {
       const batch = this.#pending.oldest;
       if (batch === undefined || batch.segment > this.#cache.writtenSegment) return false;
       const deletion = batch.deletions[this.#at];

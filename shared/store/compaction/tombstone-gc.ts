@@ -52,7 +52,7 @@ export class TombstoneGc {
     // Keep tombstones newer than the oldest running list read. That read must still show keys that were deleted after it
     // began, and it finds them only through their rows. Future list reads begin after `upTo`.
     this.upTo = Math.max(this.upTo, Math.min(upTo, this.#log.lastWritten, this.#scans.oldest));
-    for (let left = Math.min(MAX_ROWS, Math.max(MIN_ROWS, ROWS_PER_CHANGE * changes)); left > 0; ) {
+    for (let left = Math.min(MAX_ROWS, Math.max(MIN_ROWS, ROWS_PER_CHANGE * changes)); left > 0;) {
       const { rows, removed, end } = this.#tables.removeDeleted(this.#from, this.upTo);
       for (const row of removed) this.#cache.noteRow(row, NO_ROW);
       left -= rows.length;

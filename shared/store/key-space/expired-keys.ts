@@ -48,7 +48,7 @@ function* searchChanged(space: KeySpace, prefix: string, revision: number, time:
 function* search(space: KeySpace, { key: prefix, page, mayShrink }: KeyRange, time: number): Search {
   let after = page?.after ?? null;
   // A page also tells whether another key follows it.
-  for (let wanted = (page?.size ?? Number.POSITIVE_INFINITY) + 1; wanted > 0; ) {
+  for (let wanted = (page?.size ?? Number.POSITIVE_INFINITY) + 1; wanted > 0;) {
     yield [];
     const request = { size: KEYS_PER_STEP, after, isReverse: page?.isReverse ?? false };
     let last: KeyState | undefined;

@@ -63,7 +63,7 @@ export function* namesOf(
       : keyAfter(encodeKey(name));
   let last = after;
   let from = after === null ? scan.first : past(after);
-  for (let rows = separator === "" ? SPAN_ROWS : ROWS_PER_NAME; ; ) {
+  for (let rows = separator === "" ? SPAN_ROWS : ROWS_PER_NAME; ;) {
     const page = scan.page(from, rows);
     if (page === null) return;
     let names = 0;

@@ -86,7 +86,7 @@ function startIn(sorted: readonly KeyRecord[], after: string | null, isReverse: 
   const [head = ""] = after.split(HIGH_UNIT, 1);
   const isBefore = (key: string) => key < head || (isReverse && head !== after && key.startsWith(head));
   let low = 0;
-  for (let high = sorted.length; low < high; ) {
+  for (let high = sorted.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (isBefore(sorted[middle]!.key)) low = middle + 1;
     else high = middle;

@@ -30,7 +30,7 @@ export function* readParts<State extends KeyState>(
 ): Generator<ScanPart<State>, void> {
   const end = endOfPrefix(prefix);
   let merged = 0;
-  for (let from = prefix; compareBytes(from, end) < 0; ) {
+  for (let from = prefix; compareBytes(from, end) < 0;) {
     const page = tables.findPage(from, end, revision);
     const first = merged;
     while (merged < newest.length && compareBytes(newest[merged]!.keyBytes, page.end) < 0) merged++;
@@ -126,7 +126,7 @@ export class Scan {
 /** The position of the first state whose key is not before `key`. */
 function positionOf(states: readonly KeyState[], key: Uint8Array): number {
   let low = 0;
-  for (let high = states.length; low < high; ) {
+  for (let high = states.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (compareBytes(states[middle]!.keyBytes, key) < 0) low = middle + 1;
     else high = middle;

@@ -77,13 +77,13 @@ export class DirtyKeys {
 /** The records from `first` on whose keys begin with `prefix`. `records` are sorted by the code units of their keys. */
 export function sortedUnder(records: readonly KeyRecord[], prefix: string, first = 0): KeyRecord[] {
   let from = first;
-  for (let end = records.length; from < end; ) {
+  for (let end = records.length; from < end;) {
     const middle = (from + end) >>> 1;
     if (records[middle]!.key < prefix) from = middle + 1;
     else end = middle;
   }
   let end = from;
-  for (let after = records.length; end < after; ) {
+  for (let after = records.length; end < after;) {
     const middle = (end + after) >>> 1;
     if (records[middle]!.key.startsWith(prefix)) end = middle + 1;
     else after = middle;

@@ -89,7 +89,7 @@ export class DroppedKeys {
     const marks = this.#marks;
     const first = firstMark(hash);
     let at = 0;
-    for (let end = marks.length; at < end; ) {
+    for (let end = marks.length; at < end;) {
       const middle = (at + end) >>> 1;
       if (marks[middle]! < first) at = middle + 1;
       else end = middle;

@@ -82,7 +82,7 @@ export class BatchIndex {
   }
 
   #find(offset: number): number | null {
-    for (let low = 0, high = this.#numbers.length / FIELDS - 1; low <= high; ) {
+    for (let low = 0, high = this.#numbers.length / FIELDS - 1; low <= high;) {
       const middle = (low + high) >>> 1;
       const found = this.#numbers[FIELDS * middle + OFFSET]!;
       if (found === offset) return FIELDS * middle;

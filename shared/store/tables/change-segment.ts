@@ -116,7 +116,7 @@ function putKey(bytes: Uint8Array, at: number, { keys, keyOffset, keyLength }: K
 export function readSegment(bytes: Uint8Array): KeyChange[] {
   const reader = new ByteReader(bytes);
   const changes: KeyChange[] = [];
-  for (let revision = 0; !reader.atEnd; ) {
+  for (let revision = 0; !reader.atEnd;) {
     revision += reader.varint();
     const marked = reader.varint();
     const keyLength = marked % HAS_EXTRA;

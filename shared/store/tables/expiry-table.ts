@@ -75,7 +75,7 @@ export class ExpiryTable {
     if (keys.length === 0) return;
     if (!this.#exists) this.#sql.exec(TABLE);
     this.#exists = true;
-    for (let first = 0; first < keys.length; ) {
+    for (let first = 0; first < keys.length;) {
       const count = keys.length - first >= ROWS_PER_INSERT ? ROWS_PER_INSERT : 1;
       const bindings: SqlBinding[] = [];
       for (const { expiresAt, revision, key } of keys.slice(first, first + count)) {

@@ -42,7 +42,7 @@ export function packBlocks(blocks: readonly KeyBlock[]): Uint8Array {
 export function unpackBlocks(bytes: Uint8Array): KeyBlock[] {
   const blocks: KeyBlock[] = [];
   let before = new Uint8Array(0);
-  for (const reader = new ByteReader(bytes); !reader.atEnd; ) {
+  for (const reader = new ByteReader(bytes); !reader.atEnd;) {
     const shared = reader.varint();
     const rest = reader.sized();
     const first = new Uint8Array(shared + rest.length);

@@ -25,9 +25,7 @@ export type LockCommand =
 
 /** A client's request. `renew` returns whether the session exists, and `list` returns a `LockList`. */
 export type LockRequest =
-  | LockCommand
-  | { readonly type: "renew"; readonly id: string }
-  | { readonly type: "list" };
+  LockCommand | { readonly type: "renew"; readonly id: string } | { readonly type: "list" };
 
 export type LockOperation = Operation<KeyValueStore> & { readonly request: LockRequest };
 

@@ -42,7 +42,7 @@ class FakeTerminal {
   }
 
   #moveUp(rows: number): void {
-    for (let left = Math.min(rows, this.rows - 1); left > 0; )
+    for (let left = Math.min(rows, this.rows - 1); left > 0;)
       left -= Math.max(1, Math.ceil(this.#lines[--this.#at]!.length / this.columns));
   }
 }

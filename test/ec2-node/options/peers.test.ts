@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { joinPeerWords } from "../../../cli/support/arguments/typed-words.ts";
 import { parsePeers } from "../../../ec2-node/options/peers.ts";
@@ -107,7 +107,7 @@ describe("an invalid peer is refused by name", () => {
   });
 });
 
-test("`parsePeers` returns peers or throws a usage error, for any input", { tags: "long" }, () => {
+test("`parsePeers` returns peers or throws a usage error, for any input", { tags: "long" }, async () => {
   const piece = fc.oneof(
     fc.string(),
     fc.string({ unit: "binary" }),
@@ -117,7 +117,7 @@ test("`parsePeers` returns peers or throws a usage error, for any input", { tags
       .tuple(fc.constantFrom("B=", "B:", ""), fc.domain(), fc.nat(99_999))
       .map(([id, h, p]) => `${id}${h}:${p}`),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece), (words) => {
       let peers: ReturnType<typeof parsePeers>;
       try {

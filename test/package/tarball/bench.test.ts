@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import type { Results } from "../../../bench/support/results.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 
 // This test runs only on Linux, because the benchmark reads /proc.
 test.skipIf(process.platform !== "linux")(
@@ -29,7 +29,7 @@ test.skipIf(process.platform !== "linux")(
     ];
     const bench = sandbox.run("bench", "env", [
       ...variables,
-      PINNED_NODE,
+      NODE,
       join(CHECKOUT, "bench/main.ts"),
       ...flags,
     ]);

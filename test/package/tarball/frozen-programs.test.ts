@@ -7,7 +7,7 @@ import { promisedOutput } from "../../support/client-examples.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 import { DeployedWorker } from "./deployed-worker.ts";
 import { Project, run } from "./project.ts";
@@ -62,7 +62,7 @@ function edit(file: string, replacements: Record<string, string>): void {
 }
 
 function start(sandbox: Sandbox, file: string, ...args: string[]): Running {
-  return sandbox.run(file, PINNED_NODE, [pathOf(file), ...args], { env: { NO_COLOR: "1" } });
+  return sandbox.run(file, NODE, [pathOf(file), ...args], { env: { NO_COLOR: "1" } });
 }
 
 /** Waits for a program's successful end, and returns its output. It must print no warning. */

@@ -3,7 +3,7 @@ import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, delimiter, dirname, join } from "node:path";
 import { INSTALL } from "../../support/install-page.ts";
-import { CHECKOUT, PINNED_NODE } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE } from "../../support/process/sandbox-test.ts";
 import { packedTarball } from "../support/packed-tarball.ts";
 
 /** A Node that runs the package. */
@@ -60,7 +60,7 @@ export class Project {
   #prepare(): string {
     const tarball = pack(this.home);
     this.#install(this.directory, tarball);
-    this.#runtimes.set(PINNED, { node: PINNED_NODE, options: [] });
+    this.#runtimes.set(PINNED, { node: NODE, options: [] });
     return tarball;
   }
 

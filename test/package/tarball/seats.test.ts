@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished } from "vitest";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 import { until } from "../../support/until.ts";
 import { blocksOf } from "./blocks-of.ts";
@@ -24,7 +24,7 @@ const project = join(home, "seats");
 const elsewhere = (process.env.PATH ?? "").split(delimiter).filter((path) => !path.startsWith(CHECKOUT));
 const env = {
   ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("VITEST"))),
-  PATH: [join(project, "node_modules/.bin"), dirname(PINNED_NODE), ...elsewhere].join(delimiter),
+  PATH: [join(project, "node_modules/.bin"), dirname(NODE), ...elsewhere].join(delimiter),
   NODE_OPTIONS: "",
   NO_COLOR: "1",
   XDG_CONFIG_HOME: join(home, "config"),

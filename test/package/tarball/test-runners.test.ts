@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { PINNED_NODE } from "../../support/process/sandbox-test.ts";
+import { NODE } from "../../support/process/sandbox-test.ts";
 import { blocksOf } from "./blocks-of.ts";
 import { COMMONJS_ENTRIES, pack, run } from "./project.ts";
 
@@ -13,10 +13,10 @@ const JEST_TOOLS = [
   "jest@30.5.2",
   "jest-environment-jsdom@30.5.2",
   "@types/jest@30.0.0",
-  "@types/node@24.19.2",
+  "@types/node@26.6.13",
   "typescript@5.7.3",
 ];
-const VITEST_TOOLS = ["vitest@5.1.1"];
+const VITEST_TOOLS = ["vitest@5.1.2"];
 
 const EXAMPLES = blocksOf("docs/guides/testing.md", "ts");
 /** The example of an outage waits for the client's timeout, so it needs real timers. */
@@ -68,7 +68,7 @@ function useProject(type: "commonjs" | "module", tools: readonly string[]): Test
   const write = (name: string, content: string) => writeFileSync(join(directory, name), content);
   // The test runners keep their caches in TMPDIR.
   const node = (...args: string[]) =>
-    run("timeout", ["170", PINNED_NODE, ...args], directory, {
+    run("timeout", ["170", NODE, ...args], directory, {
       PATH: process.env.PATH,
       TMPDIR: join(directory, "node_modules"),
     });

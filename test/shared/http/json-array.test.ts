@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { JsonItems } from "../../../shared/http/json-array.ts";
 import { jsonArrayBody } from "../../../shared/http/json-array.ts";
@@ -58,7 +58,7 @@ describe("a streamed JSON array", () => {
       { weight: 1, arbitrary: fc.nat(200_000).map((length) => JSON.stringify("v".repeat(length))) },
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(item, { maxLength: 700, size: "max" }), async (rest) => {
+      fc.property(fc.array(item, { maxLength: 700, size: "max" }), async (rest) => {
         const items = ["0", ...rest];
         const text = await read(jsonArrayBody(from(items), new Pacer()));
         expect(text === `[${items.filter((one) => one !== null).join(",")}]`).toBe(true);

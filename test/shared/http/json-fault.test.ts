@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { jsonFault } from "../../../shared/util/json-fault.ts";
 
@@ -22,7 +22,7 @@ test("a megabyte of brackets or escapes does not overflow the stack", { tags: "l
 
 test("the reported error position matches that of `JSON.parse`, if `JSON.parse` gives one", {
   tags: "long",
-}, () => {
+}, async () => {
   const damaged = fc
     .tuple(fc.json(), fc.nat(), fc.constantFrom("", ...'"\\,:]}[{x.e-0 \n'))
     .map(([text, at, put]) => text.slice(0, at % text.length) + put + text.slice((at % text.length) + 1));
@@ -31,7 +31,7 @@ test("the reported error position matches that of `JSON.parse`, if `JSON.parse` 
     fc.pre(position !== undefined);
     expect(jsonFault(text).position).toBe(Number(position));
   };
-  fc.assert(fc.property(damaged, agrees), { numRuns: 1000 });
+  await fc.assert(fc.property(damaged, agrees), { numRuns: 1000 });
 });
 
 function parseError(text: string): string {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { FastPathHead } from "../../../ec2-node/http/fast-path-request.ts";
 import { KnownHeaders, readHead } from "../../../ec2-node/http/fast-path-request.ts";
@@ -159,7 +159,9 @@ describe("parsing with and without the header cache", () => {
     expect(found).toEqual(["request", "request", "other"]);
   });
 
-  test("the header cache does not change the parse result for random requests", { tags: "long" }, () => {
+  test("the header cache does not change the parse result for random requests", {
+    tags: "long",
+  }, async () => {
     const among = (...texts: string[]) => fc.constantFrom(...texts);
     const segment = fc.oneof(
       fc.stringMatching(/^[a-z0-9_-]{1,9}$/),
@@ -197,7 +199,7 @@ describe("parsing with and without the header cache", () => {
       )
       .map((parts) => Buffer.from(parts.join(""), "latin1"));
     const flips = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 1, max: 255 })), { maxLength: 2 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(head, flips, fc.oneof(fc.constant(0), fc.nat(30))), { minLength: 1, maxLength: 6 }),
         (all) => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { MemberStatus } from "../../../shared/node/api.ts";
 import type { Machine } from "../../support/virtual/machine.ts";
@@ -53,7 +53,7 @@ const ALL_OTHERS_REPLACED: [Step[], number] = [
 
 test("under random membership changes, acknowledged writes stay and all members agree in the end", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 8, maxLength: 30 }), fc.nat(), async (steps, seed) => {
+    fc.property(fc.array(step, { minLength: 8, maxLength: 30 }), fc.nat(), async (steps, seed) => {
       const world = await cluster(["A", "B", "C"], { seed, compaction });
       const acknowledged = new Map<string, string>();
       let count = 0;

@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
-import { PINNED_NODE } from "../../support/process/sandbox.ts";
+import { NODE } from "../../support/process/sandbox.ts";
 
 test("TermRuns stays optimised after V8 changes the hidden class of a similar object literal", () => {
   const source = new URL("../../../shared/recording/term-runs.ts", import.meta.url);
@@ -16,7 +16,7 @@ test("TermRuns stays optimised after V8 changes the hidden class of a similar ob
       runs.append(1, last);
     }`;
   const flags = ["--allow-natives-syntax", "--trace-opt", "--trace-deopt", "--input-type=module"];
-  const trace = execFileSync(PINNED_NODE, [...flags, "-e", program], { encoding: "utf8" });
+  const trace = execFileSync(NODE, [...flags, "-e", program], { encoding: "utf8" });
   expect(trace).toMatch(/completed .*JSFunction append/);
   expect(trace).not.toMatch(/deoptimizing .*JSFunction append/);
 });

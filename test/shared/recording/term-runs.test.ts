@@ -1,5 +1,5 @@
 import { deepEqual, equal } from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type {
   ProgressRecord,
@@ -48,7 +48,7 @@ function expectSame(runs: TermRuns, first: number, terms: readonly number[]): vo
   }
 }
 
-test("`TermRuns`, a run-length list of terms, and its copies match a plain array after appends and truncations", () => {
+test("`TermRuns`, a run-length list of terms, and its copies match a plain array after appends and truncations", async () => {
   const property = fc.property(fc.integer({ min: 1, max: 9 }), steps, (first, moves) => {
     let runs = new TermRuns([[first, 1]], first);
     let terms = [1];
@@ -73,7 +73,7 @@ test("`TermRuns`, a run-length list of terms, and its copies match a plain array
       expect(runs.newest(3)).toEqual(listed.slice(-3));
     }
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
 /** Returns the recording of a single node that wins a new election before every entry. */

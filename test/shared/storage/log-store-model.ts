@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect } from "vitest";
 import type { LogEntry, UncountedEntry } from "../../../shared/storage/entry.ts";
 import { LogStore } from "../../../shared/storage/log-store.ts";
@@ -68,7 +68,7 @@ export async function checkLogStore(
   numRuns: number,
 ): Promise<void> {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 25 }), async (steps) => {
       let under = await make();
       let log = LogStore.open(under.storage, { id: "A", mintStoreId: () => "s" });
       /** The last synced state and every state written since. A crash must leave one of them. */

@@ -194,7 +194,7 @@ export class Bench {
     if (!next.done) return;
     this.#search = null;
     const start = { ...WHOLE_LOG, index: upTo };
-    for (let from = 0; from < upTo; )
+    for (let from = 0; from < upTo;)
       from = sweepStep(this.storage.sql, start, from, upTo, next.value).lastScanned;
   }
 

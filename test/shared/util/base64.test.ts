@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 
 type Base64 = typeof import("../../../shared/util/base64.ts");
@@ -37,8 +37,8 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
   });
   afterEach(() => vi.unstubAllGlobals());
 
-  test("`toBase64` matches Buffer's encoding, and fromBase64 reverses it", () => {
-    fc.assert(
+  test("`toBase64` matches Buffer's encoding, and fromBase64 reverses it", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const text = base64.toBase64(new Uint8Array(bytes));
         expect(text).toBe(Buffer.from(bytes).toString("base64"));
@@ -47,9 +47,9 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
     );
   });
 
-  test("`viewOfBase64` accepts the same input as fromBase64, and returns the same bytes", () => {
+  test("`viewOfBase64` accepts the same input as fromBase64, and returns the same bytes", async () => {
     const unit = fc.constantFrom(..."AAAQQRw+/==-_ \n\u0141");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit, maxLength: 8 }), (text) => {
         expect(base64.viewOfBase64(text)?.join()).toBe(base64.fromBase64(text)?.join());
       }),

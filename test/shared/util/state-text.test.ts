@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { stateFromText, stateToText } from "../../../shared/util/state-text.ts";
 
@@ -33,7 +33,7 @@ describe("serialising a state", () => {
     expect(back(state)).toStrictEqual(state);
   });
 
-  test("randomly nested values round-trip through the state's text form", { tags: "long" }, () => {
+  test("randomly nested values round-trip through the state's text form", { tags: "long" }, async () => {
     const values = fc.anything({
       withBigInt: true,
       withDate: true,
@@ -42,7 +42,7 @@ describe("serialising a state", () => {
       withNullPrototype: true,
       maxDepth: 4,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(values, (state) => {
         expect(back(state)).toStrictEqual(state);
       }),

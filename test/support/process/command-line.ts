@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 import type { Sandbox } from "./sandbox-test.ts";
-import { BIN, PINNED_NODE } from "./sandbox-test.ts";
+import { BIN, NODE } from "./sandbox-test.ts";
 
 export interface Ran {
   readonly code: number;
@@ -25,7 +25,7 @@ export function runRaftLite(
     timeout: 100_000,
   } as const;
   return new Promise((resolve) => {
-    const child = execFile(PINNED_NODE, [BIN, ...words], options, (_, bytes, stderr) =>
+    const child = execFile(NODE, [BIN, ...words], options, (_, bytes, stderr) =>
       resolve({ code: child.exitCode ?? -1, bytes, stdout: String(bytes), stderr: String(stderr) }),
     );
     child.stdin!.on("error", () => undefined).end(input);

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { fieldsOf, parseJson } from "../../../shared/util/json.ts";
 import type { Running } from "./running.ts";
 import type { Sandbox } from "./sandbox.ts";
-import { PINNED_NODE, PROGRAM } from "./sandbox.ts";
+import { NODE, PROGRAM } from "./sandbox.ts";
 
 interface CurlReply {
   /** 0 if there was no response. */
@@ -35,7 +35,7 @@ export async function machinesAt<const Addresses extends readonly string[]>(
         env: { ...process.env, ...env },
       });
     machines.push({
-      raftLite: (line, env) => run(line, [PINNED_NODE, PROGRAM, ...line.split(" ")], env),
+      raftLite: (line, env) => run(line, [NODE, PROGRAM, ...line.split(" ")], env),
       async curl(url, ...flags) {
         const curl = run(url, [
           "curl",

@@ -3,7 +3,7 @@ import { delimiter, dirname, join } from "node:path";
 import { hasTool } from "./find-tool.ts";
 import type { Running } from "./running.ts";
 import type { Sandbox } from "./sandbox.ts";
-import { BIN, PINNED_NODE } from "./sandbox.ts";
+import { BIN, NODE } from "./sandbox.ts";
 
 export const hasPrivateNetworks: boolean =
   ["ip", "nsenter"].every((name) => hasTool(name)) && hasTool("unshare", ["--net", "true"]);
@@ -21,7 +21,7 @@ export async function privateShell(sandbox: Sandbox): Promise<Shell> {
   const bin = join(sandbox.directory, "bin");
   mkdirSync(bin);
   writeFileSync(join(bin, "npx"), `#!/bin/sh\nshift\nexec node "${BIN}" "$@"\n`, { mode: 0o755 });
-  const PATH = [bin, dirname(PINNED_NODE), process.env.PATH].join(delimiter);
+  const PATH = [bin, dirname(NODE), process.env.PATH].join(delimiter);
   const env = { ...process.env, PATH, RAFT_ADDRESS: undefined };
   return (line, cwd = sandbox.directory) =>
     sandbox.run(line, "nsenter", [`--target=${holder.pid}`, "--net", "sh", "-ec", line], { cwd, env });

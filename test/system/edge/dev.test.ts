@@ -7,7 +7,7 @@ import { OFFLINE } from "../../support/edge/wrangler-dev.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 /** Tests that `npm run dev`, which wraps wrangler, reports errors in one line and leaves no process behind. */
@@ -16,7 +16,7 @@ const NODES = /^Nodes: .*\/A /;
 
 function dev(sandbox: Sandbox, port: number, state: string, env: NodeJS.ProcessEnv = {}): Running {
   const words = ["--port", String(port), "--persist-to", state];
-  return sandbox.run(`dev ${port}`, PINNED_NODE, ["scripts/dev.ts", ...words], {
+  return sandbox.run(`dev ${port}`, NODE, ["scripts/dev.ts", ...words], {
     cwd: CHECKOUT,
     env: { ...process.env, ...env },
   });

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from "vitest";
 import type { LabResult } from "../../../cli/lab/cluster/result.ts";
 import { forbidNewRoles, LAB_PROFILE } from "../../cli/ec2/support/accounts.ts";
-import { PINNED_NODE, Sandbox } from "../../support/process/sandbox.ts";
+import { NODE, Sandbox } from "../../support/process/sandbox.ts";
 import { until } from "../../support/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
 import { OPERATOR, Region } from "./support/region.ts";
@@ -146,7 +146,7 @@ describe.skipIf(whyNoHosts() !== null)("the lab on EC2", { timeout: LONG_MS }, (
     const ca = join(sandbox.directory, "ca.pem");
     writeFileSync(ca, (await ec2("ca")).stdout);
     const urls = (await json("status")).nodes.map(({ url }: { url: string }) => url);
-    const words = [`NODE_EXTRA_CA_CERTS=${ca}`, PINNED_NODE, "--input-type=module", "-e", WRITER, ...urls];
+    const words = [`NODE_EXTRA_CA_CERTS=${ca}`, NODE, "--input-type=module", "-e", WRITER, ...urls];
     const writer = region.operator.spawn("another client", "env", words);
     await writer.line("written");
     const result: LabResult = await json("lab --yes --out busy");

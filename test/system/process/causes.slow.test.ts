@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import { expect } from "vitest";
 import { hasTool } from "../../support/process/find-tool.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 /** Tests that a node logs the causes of events, both on a terminal and in a pipe. */
@@ -32,7 +32,7 @@ test
   .concurrent("lines on a terminal carry the time since the start", async ({ sandbox }) => {
     const [port, absent] = (await sandbox.ports(2)) as [number, number];
     const words = `bin/raft-lite.js node --id A --port ${port} --peers 127.0.0.1:${absent} --data-dir ${sandbox.folder("A")}`;
-    const terminal = sandbox.run("script", "script", ["-qec", `${PINNED_NODE} ${words}`, "/dev/null"], {
+    const terminal = sandbox.run("script", "script", ["-qec", `${NODE} ${words}`, "/dev/null"], {
       cwd: CHECKOUT,
     });
     await terminal.line(/^ *\d+\.\d{3} s {2}\[Node A\] Started on port \d+ \(protected: .*\)\r?$/);
@@ -48,7 +48,7 @@ test.runIf(hasScript).concurrent("CTRL+S stops a node's lines, and not the node"
   const keys = `printf '\\023\\n'; ${wait}; printf '\\021'; sleep 120`;
   const words = `bin/raft-lite.js node --id A --host 127.0.0.1 --port ${port} --data-dir ${sandbox.folder("A")}`;
   // The shell's `read` delays the node's start until the terminal has processed CTRL+S.
-  const line = `(${keys}) | script -qec 'read key; ${PINNED_NODE} ${words}' /dev/null`;
+  const line = `(${keys}) | script -qec 'read key; ${NODE} ${words}' /dev/null`;
   const terminal = sandbox.run("script", "sh", ["-c", line], { cwd: CHECKOUT });
   try {
     const command = { method: "POST", body: '{"cmd":"SET x=5"}' };

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect } from "vitest";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 
 const CLIENT = pathToFileURL(join(CHECKOUT, "exports/client-node.ts")).href;
 
@@ -22,7 +22,7 @@ test("the Node client watches a key without `Promise.withResolvers`, which Node 
       console.log(entry.text());
       break;
     }`;
-  const watcher = sandbox.run("watcher", PINNED_NODE, ["--input-type=module", "-e", program]);
+  const watcher = sandbox.run("watcher", NODE, ["--input-type=module", "-e", program]);
   await watcher.ended();
   expect(watcher.lines).toEqual(["5"]);
 });

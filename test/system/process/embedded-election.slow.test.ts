@@ -4,7 +4,7 @@ import { pathToFileURL } from "node:url";
 import { expect } from "vitest";
 import { blocksOf } from "../../package/tarball/blocks-of.ts";
 import type { Running } from "../../support/process/running.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 /** Runs the election example of docs/guides/embedding.md as three processes, on free ports. */
@@ -29,7 +29,7 @@ test("the embedding guide's replicas elect one leader, and replace it after kill
 
   const replicas: Running[] = [];
   const start = (id: string) => {
-    replicas.push(sandbox.run(id, PINNED_NODE, ["replica.mjs", id, String(ports[IDS.indexOf(id)])]));
+    replicas.push(sandbox.run(id, NODE, ["replica.mjs", id, String(ports[IDS.indexOf(id)])]));
   };
   const live = () => replicas.filter(({ isGone }) => !isGone);
   const tokens: number[] = [];

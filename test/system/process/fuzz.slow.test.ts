@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect } from "vitest";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { test } from "../../support/process/sandbox-test.ts";

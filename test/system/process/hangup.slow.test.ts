@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { startCluster } from "../../support/process/cluster-page.ts";
 import { hasTool } from "../../support/process/find-tool.ts";
 import { call } from "../../support/process/http.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 const REREADS = /SIGHUP: rereads/;
@@ -15,14 +15,9 @@ test("without a terminal a node rereads its files at SIGHUP, and keeps running",
   writeFileSync(join(sandbox.directory, "token"), "old \r\n");
   // Disable the node's once-a-second reload, so that only SIGHUP can load the new token.
   const noIntervals = "data:text/javascript,globalThis.setInterval=()=>setTimeout(()=>{})";
-  const node = sandbox.run(
-    "A",
-    PINNED_NODE,
-    ["--import", noIntervals, join(CHECKOUT, "bin/raft-lite.js"), "node"],
-    {
-      env: { ...process.env, ...variables },
-    },
-  );
+  const node = sandbox.run("A", NODE, ["--import", noIntervals, join(CHECKOUT, "bin/raft-lite.js"), "node"], {
+    env: { ...process.env, ...variables },
+  });
   const statusWith = async (token: string) =>
     (await call(`http://127.0.0.1:${port}/v1/kv/x`, { headers: { authorization: `Bearer ${token}` } }))
       .status;
@@ -73,7 +68,7 @@ test.runIf(hasTool("script", ["--version"]))(
   async ({ sandbox }) => {
     const [port] = await sandbox.ports(1);
     const words = `node --id A --host 127.0.0.1 --port ${port} --data-dir ${sandbox.folder("A")}`;
-    const line = `exec ${PINNED_NODE} bin/raft-lite.js ${words}`;
+    const line = `exec ${NODE} bin/raft-lite.js ${words}`;
     const terminal = sandbox.run("script", "script", ["-qec", line, "/dev/null"], { cwd: CHECKOUT });
     await terminal.line(/Became Leader/);
     terminal.signal("SIGKILL");

@@ -11,7 +11,7 @@ import { FrameWriter, SnapshotFrameReader } from "../../../shared/node/snapshots
 import { blocksOf } from "../../package/tarball/blocks-of.ts";
 import { runRaftLite } from "../../support/process/command-line.ts";
 import { findTool } from "../../support/process/find-tool.ts";
-import { BIN, PINNED_NODE, Sandbox } from "../../support/process/sandbox-test.ts";
+import { BIN, NODE, Sandbox } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 /** Undoing a delete. The tests share one node, and each has a prefix of its own. */
@@ -134,7 +134,7 @@ test("`kv export --from` prints one line and no keys for a backup that it cannot
 test.skipIf(IS_WINDOWS)("`kv export --from` cleans up after a closed pipe and after Ctrl+C", async () => {
   await client.put("stop/large", randomBytes(700_000));
   await backUp("stop.backup");
-  const line = `"${PINNED_NODE}" "${BIN}" kv export --from stop.backup`;
+  const line = `"${NODE}" "${BIN}" kv export --from stop.backup`;
   const head = sandbox.run("sh", "sh", ["-c", `${line} | head -n 1`], { env });
   await head.ended();
   expect([head.stdout, head.stderr, readdirSync(temporary)]).toEqual(["[\n", "", []]);

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Client } from "../../../shared/client/client.ts";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { runRaftLite } from "../../support/process/command-line.ts";
-import { BIN, PINNED_NODE, Sandbox } from "../../support/process/sandbox-test.ts";
+import { BIN, NODE, Sandbox } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 /** `raft-lite kv` and `locks`. The tests share three nodes, and each has a prefix of its own. */
@@ -30,7 +30,7 @@ const putAll = (...keys: string[]) => client.batch(keys.map((put) => ({ put, val
 
 /** Runs a shell command in which the function `raft_lite` invokes the CLI. */
 async function shell(line: string, isTerminal = false): Promise<string> {
-  const script = `raft_lite() { "${PINNED_NODE}" "${BIN}" "$@" --url ${address}; }; ${line}`;
+  const script = `raft_lite() { "${NODE}" "${BIN}" "$@" --url ${address}; }; ${line}`;
   const env = { ...process.env, SHELL: "/bin/sh" };
   const running = isTerminal
     ? sandbox.run("script", "script", ["-qec", script, "/dev/null"], { env })

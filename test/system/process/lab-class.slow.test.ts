@@ -7,14 +7,13 @@ import { STUDENTS, sourceOf } from "../../cli/lab/students/programs.ts";
 import { CLASS_TEMPLATE, START_SCRIPT, START_SCRIPT_PATH } from "../../support/class-guide.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 /** Tests `lab --each` with small programs and few scenarios. `npm run lab:class` tests a full class of student submissions. */
 
 /** Returns a script that runs a Raft program, which keeps its state in its working directory. */
-const raft = (more = "") =>
-  `exec "${PINNED_NODE}" "${join(CHECKOUT, "test/cli/lab/node.js")}" --dir . ${more} "$@"`;
+const raft = (more = "") => `exec "${NODE}" "${join(CHECKOUT, "test/cli/lab/node.js")}" --dir . ${more} "$@"`;
 const TEMPLATE = '. "{submission}/run.sh"';
 
 function handIn(sandbox: Sandbox, scripts: Record<string, string>): void {

@@ -1,11 +1,11 @@
 import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { labRun } from "../../support/process/lab-run.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 
 const PROGRAMS = {
   Python: `python3 '${join(CHECKOUT, "test/cli/lab/node.py")}' --id {id} --port {port} --peers {peers} --dir {dir}`,
-  JavaScript: `'${PINNED_NODE}' '${join(CHECKOUT, "test/cli/lab/node.js")}' --id {id} --port {port} --peers {addresses} --dir {dir}`,
+  JavaScript: `'${NODE}' '${join(CHECKOUT, "test/cli/lab/node.js")}' --id {id} --port {port} --peers {addresses} --dir {dir}`,
 };
 /** `shared` and `before` are named only if the second write reaches the current follower before the lagging one. */
 const UNKNOWN_FIELDS: Record<string, string> = {

@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Client } from "../../../shared/client/client.ts";
-import { CHECKOUT, PINNED_NODE, Sandbox } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, Sandbox } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 /** Real TTLs take long, so all tests share a node and wait at the same time. */
@@ -48,7 +48,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
     const resource = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
-    const holder = sandbox.run("holder", PINNED_NODE, ["--input-type=module", "-e", HOLDER, url, resource]);
+    const holder = sandbox.run("holder", NODE, ["--input-type=module", "-e", HOLDER, url, resource]);
     await holder.line("write 204");
     await using lock = await client.lock("fenced");
     expect((await fetch(resource + lock.token)).status).toBe(204);
@@ -91,7 +91,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
       );
     const waiters = [];
     for (const name of ["a", "killed", "b"]) {
-      waiters.push(sandbox.run(name, PINNED_NODE, ["--input-type=module", "-e", WAITER, url]));
+      waiters.push(sandbox.run(name, NODE, ["--input-type=module", "-e", WAITER, url]));
       await queued(waiters.length);
     }
     const waiting = client.lock("queue");

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { IS_WINDOWS } from "../../support/machine.ts";
 import { call } from "../../support/process/http.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 const put = (port: number, key: string) =>
@@ -41,7 +41,7 @@ describe("a node's log", { tags: "long" }, () => {
   test.skipIf(IS_WINDOWS)("goes on when its file can grow again", async ({ sandbox }) => {
     const [port] = await sandbox.ports(1);
     const file = join(sandbox.directory, "node.log");
-    const node = `'${PINNED_NODE}' '${join(CHECKOUT, "bin/raft-lite.js")}' node --id A --host 127.0.0.1 --port ${port}`;
+    const node = `'${NODE}' '${join(CHECKOUT, "bin/raft-lite.js")}' node --id A --host 127.0.0.1 --port ${port}`;
     // The file begins at the limit on a file's size, which is far above the size of the node's data.
     const script = `truncate -s 1G '${file}'; ulimit -f ${2 ** 21}; trap '' XFSZ; exec ${node} >> '${file}'`;
     sandbox.run("A", "sh", ["-c", script], { cwd: sandbox.directory });
@@ -56,7 +56,7 @@ describe("a node's log", { tags: "long" }, () => {
     "says once that the node refuses connections",
     async ({ sandbox }) => {
       const [port] = await sandbox.ports(1);
-      const node = `'${PINNED_NODE}' '${join(CHECKOUT, "bin/raft-lite.js")}' node --id A --host 127.0.0.1 --port ${port}`;
+      const node = `'${NODE}' '${join(CHECKOUT, "bin/raft-lite.js")}' node --id A --host 127.0.0.1 --port ${port}`;
       const running = sandbox.run("A", "sh", ["-c", `ulimit -n 512; exec ${node}`], {
         cwd: sandbox.directory,
       });

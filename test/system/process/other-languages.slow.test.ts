@@ -10,7 +10,7 @@ import { blocksOf } from "../../package/tarball/blocks-of.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
 import { findTool } from "../../support/process/find-tool.ts";
 import type { Running } from "../../support/process/running.ts";
-import { PINNED_NODE, PROGRAM, Sandbox } from "../../support/process/sandbox.ts";
+import { NODE, PROGRAM, Sandbox } from "../../support/process/sandbox.ts";
 import { until } from "../../support/until.ts";
 
 const GUIDE = "docs/guides/other-languages.md";
@@ -239,7 +239,7 @@ describe.skipIf(PYTHON === null).concurrent("the guide's Python examples", { tim
 
 test.skipIf(IS_WINDOWS || findTool("curl") === null).concurrent("the guide's shell commands", async () => {
   const [commands] = blocksOf(GUIDE, "sh");
-  const script = withNodes(commands!, [url]).replace(/^npx raft-lite/m, `"${PINNED_NODE}" "${PROGRAM}"`);
+  const script = withNodes(commands!, [url]).replace(/^npx raft-lite/m, `"${NODE}" "${PROGRAM}"`);
   const shell = sandbox.run("shell", "sh", ["-ec", script]);
   expect(await shell.ended(), shell.transcript()).toMatchObject({ code: 0 });
   expect(shell.stdout).toMatch(/^created\n\{.*"Key":"owner".*\}\n\d+\n$/);

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { expect } from "vitest";
 import { call } from "../../support/process/http.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 const IDS = ["A", "B", "C"];
@@ -15,7 +15,7 @@ test("three example hosts keep a write through kill -9 of the leader, and of all
   const cwd = sandbox.folder("data");
   const startAll = () =>
     IDS.map((id, at) =>
-      sandbox.run(id, PINNED_NODE, [...WORDS, id, String(ports[at]), ...urls.toSpliced(at, 1)], { cwd }),
+      sandbox.run(id, NODE, [...WORDS, id, String(ports[at]), ...urls.toSpliced(at, 1)], { cwd }),
     );
   const answer = (url: string, init = {}) =>
     until(`${url} answers`, async () => {

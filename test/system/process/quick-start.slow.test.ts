@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { expect } from "vitest";
 import { IS_WINDOWS } from "../../support/machine.ts";
-import { BIN, CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { BIN, CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 /**
@@ -34,7 +34,7 @@ test.skipIf(IS_WINDOWS)("the quick start's commands print what it shows", async 
     const section = page.split(/^## /m).find((text) => text.startsWith(`${step}. `))!;
     return [...section.matchAll(/^```\w+\n(.*?)^```/gms)].map(([, code]) => code!);
   };
-  const PATH = [dirname(PINNED_NODE), process.env.PATH].join(delimiter);
+  const PATH = [dirname(NODE), process.env.PATH].join(delimiter);
   // On the default ports, commands find all nodes without this variable (readme.slow.test.ts).
   const env = { ...process.env, PATH, RAFT_ADDRESS: ports.map((port) => `127.0.0.1:${port}`).join() };
   const type = (commands: string) => {

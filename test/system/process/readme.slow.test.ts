@@ -7,7 +7,7 @@ import { startCluster } from "../../support/process/cluster-page.ts";
 import { hasTool } from "../../support/process/find-tool.ts";
 import type { Shell } from "../../support/process/private-network.ts";
 import { hasPrivateNetworks, privateShell } from "../../support/process/private-network.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { POLLING, until } from "../../support/until.ts";
 
 const blocks = blocksOf("README.md", "sh");
@@ -113,9 +113,9 @@ test.for([
       .replace(/http:\/\/127\.0\.0\.1:800(\d)/g, (_, at) => urls[at]!)
       .replace("raft-lite/client/node", pathToFileURL(join(CHECKOUT, "exports/client-node.ts")).href);
     writeFileSync(join(sandbox.directory, "app.mjs"), program);
-    const first = sandbox.run("first", PINNED_NODE, ["app.mjs"]);
+    const first = sandbox.run("first", NODE, ["app.mjs"]);
     await first.line("working");
-    const second = sandbox.run("second", PINNED_NODE, ["app.mjs"]);
+    const second = sandbox.run("second", NODE, ["app.mjs"]);
     await until(
       "the second waits",
       async () => (await fetch(`${urls[0]}/v1/kv/.raft-lite/locks/leaders/task/?keys`)).ok,

@@ -6,7 +6,7 @@ import type { Cluster } from "../../support/process/cluster.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 
 /** Each test provokes a message, takes the remedy from its text, and types that into a shell. */
 
@@ -205,7 +205,7 @@ describe("how suggested commands invoke the CLI", () => {
   test("after a global install, suggested commands use plain raft-lite", async ({ sandbox }) => {
     const bin = sandbox.folder("bin");
     symlinkSync(join(CHECKOUT, "bin/raft-lite.js"), join(bin, "raft-lite"));
-    const env = { PATH: [bin, dirname(PINNED_NODE), process.env.PATH].join(delimiter) };
+    const env = { PATH: [bin, dirname(NODE), process.env.PATH].join(delimiter) };
     const line = await printed(type(sandbox, "raft-lite restore", sandbox.directory, env), HELP);
     expect(line).toBe("raft-lite restore --help");
   });

@@ -7,13 +7,13 @@ import { hasTool } from "../../support/process/find-tool.ts";
 import { call } from "../../support/process/http.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { untilVoters } from "../../support/process/voters.ts";
 import { until } from "../../support/until.ts";
 import { releasesMissing, unpackRelease } from "../compat/support/release.ts";
 import { storedBackup } from "../compat/support/released-data.ts";
 
-const PROGRAM = `"${PINNED_NODE}" "${join(CHECKOUT, "bin/raft-lite.js")}"`;
+const PROGRAM = `"${NODE}" "${join(CHECKOUT, "bin/raft-lite.js")}"`;
 const SUMMARY = /^\S+: 1 keys, (\d+) bytes, index \d+, term \d+\n$/;
 
 /** Runs a shell command, with `raft-lite` replaced by this checkout's CLI. */
@@ -114,7 +114,7 @@ test.skipIf(releasesMissing !== null)(
   async ({ sandbox }) => {
     writeFileSync(join(sandbox.directory, "file"), storedBackup());
     const bin = join(unpackRelease("0.2").folder, "bin/raft-lite.js");
-    await ends(sandbox, `"${PINNED_NODE}" "${bin}" restore file --id A --data-dir A`);
+    await ends(sandbox, `"${NODE}" "${bin}" restore file --id A --data-dir A`);
     const [own, other] = await sandbox.ports(2);
     const line = `raft-lite node --id A --data-dir A --host 127.0.0.1 --port ${own} --peers 127.0.0.1:${other}`;
     follow(sandbox, (await ends(sandbox, line, 1)).stderr);

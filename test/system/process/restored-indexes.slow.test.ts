@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { runRaftLite } from "../../support/process/command-line.ts";
-import { PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { NODE, test } from "../../support/process/sandbox-test.ts";
 import { storedBackup } from "../compat/support/released-data.ts";
 
 test("the CLI accepts and prints the 16-digit indexes of a restored cluster", async ({ sandbox }) => {
@@ -22,7 +22,7 @@ test("the CLI accepts and prints the 16-digit indexes of a restored cluster", as
   expect((await run("kv", "delete", "k", "--cas", first)).code).toBe(3);
   expect((await run("kv", "delete", "k", "--cas", 2 ** 53)).stderr).toContain("is not a valid index");
   expect((await run("kv", "delete", "k", "--cas", await modifyIndex())).code).toBe(0);
-  const locked = await run("lock", "job", "--", PINNED_NODE, "-p", "process.env.RAFT_LOCK_TOKEN");
+  const locked = await run("lock", "job", "--", NODE, "-p", "process.env.RAFT_LOCK_TOKEN");
   expect(Number(locked.stdout)).toBeGreaterThan(first);
   expect((await run("backup", "again")).stdout).toMatch(/ index \d{16},/);
   await node.stop();

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { hasTool } from "../../support/process/find-tool.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 
 /** Checks that only the `ec2` command loads the AWS SDK, by tracing which files each command opens. */
 
@@ -27,7 +27,7 @@ async function sdkFiles(sandbox: Sandbox, line: string, last?: RegExp): Promise<
     // Prevent the SDK from asking the EC2 metadata service for credentials.
     AWS_EC2_METADATA_DISABLED: "true",
   };
-  const program = [PINNED_NODE, join(CHECKOUT, "bin/raft-lite.js"), ...words];
+  const program = [NODE, join(CHECKOUT, "bin/raft-lite.js"), ...words];
   // With --seccomp-bpf, strace stops the process only at the traced system calls.
   const calls = ["-f", "--seccomp-bpf", "-s", "4096", "-e", "trace=open,openat,openat2", "-o", trace];
   const running = sandbox.run(line, "strace", [...calls, ...program], { env });

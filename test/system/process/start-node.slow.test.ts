@@ -16,7 +16,7 @@ import type { StateMachine } from "../../../shared/node/state-machine/state-mach
 import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import type { LogEntry } from "../../../shared/storage/entry.ts";
 import type { DurableStorage } from "../../../shared/storage/port.ts";
-import { CHECKOUT, PINNED_NODE } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE } from "../../support/process/sandbox-test.ts";
 import { LONG_TIMINGS } from "../../support/process/timings.ts";
 
 let home: string;
@@ -300,7 +300,7 @@ describe("without `onFatal`, a node's failure ends the process with the cause on
     const file = join(home, "program.ts");
     writeFileSync(file, program);
     const useSources = join(CHECKOUT, "scripts/use-sources.ts");
-    return spawnSync(PINNED_NODE, ["--import", useSources, file], { encoding: "utf8", timeout: 60_000 });
+    return spawnSync(NODE, ["--import", useSources, file], { encoding: "utf8", timeout: 60_000 });
   }
 
   test("an unhandled state machine failure ends the process with the cause on stderr", () => {

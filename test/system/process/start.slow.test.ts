@@ -9,7 +9,7 @@ import { call } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 /** A shutdown takes at most two seconds. The rest is a margin for a busy machine. */
@@ -100,7 +100,7 @@ describe.concurrent("`start`", () => {
     ["CTRL+C, under npx", "npx", ["raft-lite", "start"], "group", "SIGINT"],
     ["SIGTERM to npm start", "npm", ["start", "--"], "process", "SIGTERM"],
     ["kill -9 of npx", "npx", ["raft-lite", "start"], "process", "SIGKILL"],
-    ["kill -9 of the `start` process", PINNED_NODE, ["bin/raft-lite.js", "start"], "process", "SIGKILL"],
+    ["kill -9 of the `start` process", NODE, ["bin/raft-lite.js", "start"], "process", "SIGKILL"],
   ] as const)(
     "`start` stops all nodes and keeps their data: %s",
     async ([, command, before, whom, signal], { sandbox }) => {

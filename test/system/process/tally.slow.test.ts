@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { exerciseTally } from "../../package/support/tally-cluster.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 
 test("the tally example (a counter and a queue) applies every request exactly once, despite kill -9", async ({
   sandbox,
@@ -10,5 +10,5 @@ test("the tally example (a counter and a queue) applies every request exactly on
     join(CHECKOUT, "scripts/use-sources.ts"),
     join(CHECKOUT, "examples/tally-node.ts"),
   ];
-  await exerciseTally(sandbox, { command: PINNED_NODE, words });
+  await exerciseTally(sandbox, { command: NODE, words });
 });

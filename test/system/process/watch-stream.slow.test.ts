@@ -7,7 +7,7 @@ import { bufferingProxy } from "../../support/process/buffering-proxy.ts";
 import { call } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
-import { BIN, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { BIN, NODE, test } from "../../support/process/sandbox-test.ts";
 import { DEFAULT_TIMING } from "../../support/process/timings.ts";
 import { wired } from "../../support/process/wires.ts";
 import { until } from "../../support/until.ts";
@@ -45,7 +45,7 @@ test("watchers reach the newest state through a kill, a partition, a frozen node
     const client = createClient({ nodes: urls });
     return urls.map(() => follow(sandbox, client));
   });
-  const command = sandbox.run("watch", PINNED_NODE, [BIN, "kv", "watch", "x", "--url", nodes.join()]);
+  const command = sandbox.run("watch", NODE, [BIN, "kv", "watch", "x", "--url", nodes.join()]);
   let value = 0;
   const change = async (at: ProcessNode) => {
     for (let count = 0; count < 5; count++) await at.commandWithRetry(`SET x=${++value}`);
@@ -90,7 +90,7 @@ test("kv watch keeps one stream for all changes", async ({ sandbox }) => {
   const cluster = await sandbox.cluster("A");
   cluster.start();
   const node = await cluster.leader();
-  const command = sandbox.run("watch", PINNED_NODE, [BIN, "kv", "watch", "x", "--url", node.url]);
+  const command = sandbox.run("watch", NODE, [BIN, "kv", "watch", "x", "--url", node.url]);
   await until("a stream", async () => (await metric(node, "waiting_for_change")) === 1);
   const before = await metric(node, "waits_total");
   for (let value = 0; value < 10; value++) {

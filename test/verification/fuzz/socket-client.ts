@@ -117,7 +117,7 @@ function readReply(received: Buffer, isHead: boolean, ended: boolean): Found | n
 
 function dechunk(received: Buffer, from: number): { readonly bytes: Buffer; readonly end: number } | null {
   const parts: Buffer[] = [];
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const lineEnd = received.indexOf("\r\n", at);
     if (lineEnd < 0) return null;
     const length = Number.parseInt(received.subarray(at, lineEnd).toString("latin1"), 16);

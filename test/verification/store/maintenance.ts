@@ -41,7 +41,7 @@ function* compaction(replica: Replica): Task {
   const upTo = Math.max(log.start.index, log.applied - history.random.pick([1, 1, 2, 10]));
   if (upTo === 0) return;
   const isNeeded = yield* store.neededEntries(upTo);
-  for (let reached = 0; reached < upTo; ) {
+  for (let reached = 0; reached < upTo;) {
     yield* pause();
     replica.trace(`remove entries up to ${upTo}`);
     reached = storage.transactionSync(() => log.sweep(reached, upTo, isNeeded));

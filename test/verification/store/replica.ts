@@ -167,7 +167,7 @@ export class Replica {
     this.storage.transactionSync(() => {
       store.erase(this.storage, applied);
       log.saveApplied(applied);
-      for (let reached = 0; reached < applied - 1; ) reached = log.sweep(reached, applied - 1, () => false);
+      for (let reached = 0; reached < applied - 1;) reached = log.sweep(reached, applied - 1, () => false);
     });
     this.restart();
   }

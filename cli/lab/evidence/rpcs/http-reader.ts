@@ -73,7 +73,7 @@ function plain(head: string, rest: string, hasEnded: boolean): FramedBody | null
 
 function chunked(rest: string): FramedBody | null {
   let bytes = "";
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const start = rest.indexOf("\r\n", at) + 2;
     const length = Number.parseInt(rest.slice(at, start), 16);
     if (start < 2 || !(length >= 0) || rest.length < start + length + 2) return null;

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test as plainTest } from "vitest
 import { loadBundle } from "../../../../cli/ec2/bundle/load-bundle.ts";
 import { importsOf } from "../../../../scripts/imports.ts";
 import { call, post } from "../../../support/process/http.ts";
-import { CHECKOUT, PINNED_NODE, test } from "../../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../../support/process/sandbox-test.ts";
 import { expectedTags, recordTags } from "../../../support/process/v8-tags.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "raft-lite-bundle-test-"));
@@ -45,7 +45,7 @@ describe("the EC2 bundle's archive", () => {
       console.log((await loadBundle()).sha256);`;
     const env = { ...process.env, TZ: "Asia/Tokyo", LC_ALL: "C", TMPDIR: directory };
     const args = ["--input-type=module", "-e", program];
-    const { stdout } = spawnSync(PINNED_NODE, args, { cwd: directory, env, encoding: "utf8" });
+    const { stdout } = spawnSync(NODE, args, { cwd: directory, env, encoding: "utf8" });
     expect(stdout.trim()).toBe((await loadBundle()).sha256);
   });
 
@@ -86,7 +86,7 @@ describe("the EC2 bundle's archive", () => {
 
 describe("the EC2 bundle's executable", () => {
   const program = join(release, "raft-lite");
-  const env = { ...process.env, NODE: PINNED_NODE };
+  const env = { ...process.env, NODE: NODE };
 
   plainTest("the bundled executable imports only Node's built-in modules", () => {
     const file = join(release, "raft-lite.mjs");
@@ -116,7 +116,7 @@ describe("the EC2 bundle's executable", () => {
   }) => {
     const tags = recordTags(sandbox.directory);
     const args = ["node", "--id", "A", "--host", "127.0.0.1", "--port", "0"];
-    const running = sandbox.run("A", program, args, { env: { ...tags.env, NODE: PINNED_NODE } });
+    const running = sandbox.run("A", program, args, { env: { ...tags.env, NODE: NODE } });
     await running.line(/Became Leader/);
     running.signal("SIGTERM");
     await running.ended();

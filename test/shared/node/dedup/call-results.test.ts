@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { outcomeToText } from "../../../../shared/node/dedup/call-results.ts";
 import { stateToText } from "../../../../shared/util/state-text.ts";
@@ -28,7 +28,7 @@ test("a batch's result takes the fast path too, although its operations share ob
   expect(write).not.toHaveBeenCalled();
 });
 
-test("`outcomeToText` produces the same text as StateWriter for any result", () => {
+test("`outcomeToText` produces the same text as StateWriter for any result", async () => {
   const twice = {};
   const cycle: unknown[] = [null, null];
   cycle.push(cycle, cycle, { twice }, twice, twice);
@@ -45,7 +45,7 @@ test("`outcomeToText` produces the same text as StateWriter for any result", () 
   const results = fc.anything({ withBigInt: true, withDate: true, withMap: true, withNullPrototype: true });
   const isSame = (result: unknown) =>
     outcomeToText(outcome(result), 1e9) === [...stateToText(outcome(result), true)].join("");
-  fc.assert(fc.property(results, isSame), { examples: odd.map((one): [unknown] => [one]) });
+  await fc.assert(fc.property(results, isSame), { examples: odd.map((one): [unknown] => [one]) });
 });
 
 test.each([

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { EntryStep, NodeEvent } from "../../../../shared/node/observe/events.ts";
 import { LogLines } from "../../../../shared/node/observe/log-lines.ts";
@@ -281,7 +281,7 @@ function total(lines: readonly string[], what: string): number {
   return lines.reduce((sum, line) => sum + Number(new RegExp(`(\\d+) ${what}`).exec(line)?.[1] ?? 0), 0);
 }
 
-test("counting commands in bulk produces the same log lines as reporting them one by one", () => {
+test("counting commands in bulk produces the same log lines as reporting them one by one", async () => {
   const group = fc.record({
     step: fc.constantFrom<EntryStep>("appended", "committed", "applied"),
     size: fc.integer({ min: 1, max: 60 }),
@@ -292,7 +292,7 @@ test("counting commands in bulk produces the same log lines as reporting them on
     format: fc.constantFrom("text" as const, "json" as const),
     verbose: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(options, fc.array(group, { maxLength: 40 }), (how, groups) => {
       const [one, many] = [logOf("B", how), logOf("B", how)];
       let now = 0;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { Due } from "../../../../shared/node/requests/deadline-queue.ts";
 import { DeadlineQueue } from "../../../../shared/node/requests/deadline-queue.ts";
@@ -28,7 +28,7 @@ test("removing an item that is not in the queue does nothing", () => {
   expect(queue.size).toBe(0);
 });
 
-test("the queue matches a sorted list after any sequence of add, remove and take", () => {
+test("the queue matches a sorted list after any sequence of add, remove and take", async () => {
   const action = fc.oneof(
     {
       weight: 30,
@@ -41,7 +41,7 @@ test("the queue matches a sorted list after any sequence of add, remove and take
     },
     { weight: 1, arbitrary: fc.record({ type: fc.constant("all" as const) }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 200 }), (actions) => {
       const queue = new DeadlineQueue<Item>();
       let model: Item[] = [];

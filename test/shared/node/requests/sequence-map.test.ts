@@ -1,5 +1,5 @@
 import { equal } from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { SequenceMap } from "../../../../shared/node/requests/sequence-map.ts";
 
@@ -10,7 +10,7 @@ function shown<Value>(map: SequenceMap<Value>): unknown {
   return { size: map.size, lowest: map.lowest, values: map.select(() => true) };
 }
 
-test("SequenceMap behaves like a Map under random operations", { tags: "long" }, () => {
+test("SequenceMap behaves like a Map under random operations", { tags: "long" }, async () => {
   // Mix consecutive sequence numbers with numbers that have the same low bits.
   const sequence = fc.oneof(
     fc.integer({ min: 0, max: 200 }),
@@ -21,7 +21,7 @@ test("SequenceMap behaves like a Map under random operations", { tags: "long" },
     { weight: 3, arbitrary: fc.record({ do: fc.constant("set" as const), sequence, value: fc.nat() }) },
     { weight: 2, arbitrary: fc.record({ do: fc.constant("take" as const), sequence, value: fc.nat() }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 300, size: "max" }), (actions) => {
       const map = new SequenceMap<number>();
       const model = new Map<number, number>();

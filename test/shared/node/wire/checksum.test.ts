@@ -1,5 +1,5 @@
 import { crc32 as zlibCrc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { ExchangeRequest } from "../../../../shared/node/wire/messages.ts";
 import { decodeRequest, encodeExchange } from "../../../../shared/node/wire/wire.ts";
@@ -40,11 +40,11 @@ const ENCODINGS = [
   },
 ];
 
-test("the portable CRC-32 is that of zlib", () => {
+test("the portable CRC-32 is that of zlib", async () => {
   const property = fc.property(fc.uint8Array({ minLength: 1 }), fc.nat(), (bytes, before) => {
     expect(portableCrc32(bytes, before)).toBe(zlibCrc32(bytes, before));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test.each(ENCODINGS)("$name: a flipped bit in any byte is rejected, also beside one in a value", (form) => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Progress } from "../../../../shared/raft/progress.ts";
 import {
@@ -201,14 +201,14 @@ test("a follower's stall timer starts at the first in-flight message, and restar
 });
 
 /** Simulates a follower that stores the entries that it receives, over a network that drops, duplicates and reorders messages. */
-test("a follower's match index is never too high under message loss and reordering, and converges once messages arrive", () => {
+test("a follower's match index is never too high under message loss and reordering, and converges once messages arrive", async () => {
   const event = fc.record({
     kind: fc.constantFrom("send", "send", "deliver", "deliver", "answer", "answer", "lose", "lost", "beat"),
     pick: fc.nat(5),
     span: fc.integer({ min: 1, max: 4 }),
     known: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { maxLength: 80 }), fc.nat(20), (events, start) => {
       const last = 20;
       const progress = createProgress("A", last, 0, most);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   canReachQuorum,
@@ -36,8 +36,8 @@ test.each([
   expect([result(quorum - 1), result(quorum)]).toEqual(["pending", "won"]);
 });
 
-test("any two majorities share a member, with or without unclaimed voter slots", () => {
-  fc.assert(
+test("any two majorities share a member, with or without unclaimed voter slots", async () => {
+  await fc.assert(
     fc.property(sizes, fc.func(fc.boolean()), fc.func(fc.boolean()), ({ ids, configuration }, one, other) => {
       const voters = (choose: (id: string) => boolean) => ids.filter((id) => choose(id));
       const wins = (granted: string[]) => voteResult(configuration, { granted, refused: [] }) === "won";
@@ -61,8 +61,8 @@ describe("an election", () => {
     expect(voteResult(configurationOf(["A", "B", "C"]), { granted, refused })).toBe(result);
   });
 
-  test("`voteResult` agrees with a direct count for any set of votes", () => {
-    fc.assert(
+  test("`voteResult` agrees with a direct count for any set of votes", async () => {
+    await fc.assert(
       fc.property(
         sizes,
         fc.func(fc.constantFrom("yes", "no", "silent")),
@@ -96,8 +96,8 @@ test.each([
   expect(quorumValue(configuration, (id) => held[names.indexOf(id)] ?? 0, 0)).toBe(committed);
 });
 
-test("the committed index is the highest that a quorum holds", () => {
-  fc.assert(
+test("the committed index is the highest that a quorum holds", async () => {
+  await fc.assert(
     fc.property(sizes, fc.func(fc.nat(20)), ({ ids, configuration, size }, held) => {
       const match = new Map(ids.map((id) => [id, held(id)]));
       const holders = (index: number) => ids.filter((id) => (match.get(id) ?? 0) >= index).length;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { TermLog } from "../../../../shared/raft/term-log.ts";
 import {
@@ -31,8 +31,8 @@ const change = fc.oneof(
   { weight: 1, arbitrary: fc.record({ cut: fc.nat(5) }) },
 );
 
-test("TermLog matches a plain list under random appends and truncations", () => {
-  fc.assert(
+test("TermLog matches a plain list under random appends and truncations", async () => {
+  await fc.assert(
     fc.property(risingTerms, fc.array(change, { maxLength: 30 }), (start, changes) => {
       // The initial entries count as restored from storage, so their sizes are unknown.
       const runs = start.flatMap((term, i) => (start[i - 1] === term ? [] : [{ term, first: i + 1 }]));
@@ -116,8 +116,8 @@ describe("`findConflictByTerm`", () => {
     },
   );
 
-  test("`findConflictByTerm` returns the last index, up to the given one, whose term is not above the given term", () => {
-    fc.assert(
+  test("`findConflictByTerm` returns the last index, up to the given one, whose term is not above the given term", async () => {
+    await fc.assert(
       fc.property(risingTerms, fc.nat(15), fc.nat(15), (terms, index, term) => {
         let expected = Math.min(index, terms.length);
         while (expected > 0 && (terms[expected - 1] as number) > term) expected--;
@@ -126,8 +126,8 @@ describe("`findConflictByTerm`", () => {
     );
   });
 
-  test("`findConflictByTerm` never goes back past the last entry that two logs share", () => {
-    fc.assert(
+  test("`findConflictByTerm` never goes back past the last entry that two logs share", async () => {
+    await fc.assert(
       fc.property(risingTerms, risingTerms, risingTerms, (common, mine, theirs) => {
         const base = common.at(-1) ?? 0;
         // After the common prefix, the two logs share no term: one uses even offsets and the other odd offsets.

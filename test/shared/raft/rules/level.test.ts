@@ -13,7 +13,7 @@ const levelOf = ({ view }: Solo) => view.configuration?.level;
 
 /** Runs heartbeats for `ms`. The nodes in `alive` acknowledge each. */
 function beat(node: Solo, ms: number, ...alive: readonly string[]): void {
-  for (const end = node.now + ms; node.now < end; ) {
+  for (const end = node.now + ms; node.now < end;) {
     const { term, lastIndex } = node.view;
     node.receive(...alive.map((id) => ack(id, term, lastIndex)));
     node.timeout();

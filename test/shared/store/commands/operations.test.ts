@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import { PUT, WIDE_FLAGS } from "../../../../shared/store/commands/operation-rules.ts";
@@ -71,9 +71,9 @@ describe("the encoding", () => {
     );
   });
 
-  test("operations round-trip through the encoding, and the decoder reports each value's position", () => {
+  test("operations round-trip through the encoding, and the decoder reports each value's position", async () => {
     const placed = new PlacedOperations();
-    fc.assert(
+    await fc.assert(
       fc.property(batch, (original) => {
         const bytes = encodeOperations(original);
         const decoded = decodeOperations(bytes);
@@ -98,13 +98,13 @@ describe("the encoding", () => {
     );
   });
 
-  test("a string value is encoded like its UTF-8 bytes", { tags: "long" }, () => {
+  test("a string value is encoded like its UTF-8 bytes", { tags: "long" }, async () => {
     const text = fc.oneof(
       fc.string({ unit: "binary", maxLength: 200 }),
       // For these strings, the byte length needs a longer prefix than the character count would.
       fc.constantFrom("ö".repeat(64), "€".repeat(43), "€".repeat(5462), "a".repeat(127), "a".repeat(128)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(text, { minLength: 1, maxLength: 5 }), (texts) => {
         const puts = (values: readonly (string | Uint8Array)[]) =>
           values.map((value, at) => ({ ...put(`k${at}`, ""), value }) as PutOperation | TextPut);
@@ -158,7 +158,7 @@ describe("the encoding", () => {
 
   test("the decoder accepts only canonical bytes, and rejects all others with a RaftLiteError", {
     tags: "long",
-  }, () => {
+  }, async () => {
     const readable = (bytes: Uint8Array): void => {
       let decoded: Batch;
       try {
@@ -173,13 +173,13 @@ describe("the encoding", () => {
         expect(decodeOperations(again)).toEqual(decodeOperations(Uint8Array.from(bytes)));
       else expect([...again]).toEqual([...bytes]);
     };
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), readable));
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), readable));
     const damaged = fc.tuple(batch, fc.nat(), fc.nat(255), fc.nat(40)).map(([original, at, byte, cut]) => {
       const bytes = encodeOperations(original);
       bytes[at % bytes.length] = byte;
       return bytes.subarray(0, Math.max(0, bytes.length - Math.max(0, cut - 20)));
     });
-    fc.assert(fc.property(damaged, readable), { numRuns: 2000 });
+    await fc.assert(fc.property(damaged, readable), { numRuns: 2000 });
   });
 
   test("the decoder accepts the decimal encoding for 64-bit flags even if all flags are small", () => {

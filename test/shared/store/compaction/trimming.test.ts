@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { LEVEL_WITH_LOCKS, LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
 import { Bench, del, put, text } from "../support.ts";
@@ -115,7 +115,7 @@ test("the second pass keeps the values of an open list, although their keys are 
 
 test("trimming log entries loses no value under random writes, flushes and crashes, even for an open list", {
   tags: "long",
-}, () => {
+}, async () => {
   const key = fc.constantFrom("a/1", "a/2", "a/3", "b/1", "b/2", "c");
   const operation = fc.oneof(
     {
@@ -154,5 +154,5 @@ test("trimming log entries loses no value under random writes, flushes and crash
     bench.crash();
     expect(contentOf(bench)).toEqual(contentOf(whole));
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { Command } from "../../../../shared/node/state-machine/command.ts";
 import type { StateCopy } from "../../../../shared/node/state-machine/state-machine.ts";
@@ -211,9 +211,9 @@ class Pair {
 
 test("moments and their index match the model through locks, prefix deletions, flushes, snapshots and crashes", {
   tags: "long",
-}, () => {
+}, async () => {
   const steps = fc.array(fc.tuple(anyStep, fc.boolean()), { maxLength: 60, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, limits, (all, few) => {
       const pair = new Pair(expiryBench(few));
       for (const [current, asks] of all) {

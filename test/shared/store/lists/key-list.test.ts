@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
 import { Bench, del, put } from "../support.ts";
@@ -59,14 +59,14 @@ test("a list yields to other work while it skips many tombstones", { tags: "long
 
 test("a keys-only list shows the keys as of the time it was opened, whichever key it starts from", {
   tags: "long",
-}, () => {
+}, async () => {
   const part = fc.constantFrom("a", "b", "/", "0", ":", "\u00ff", "\uffff", "\u{10ffff}", "\0");
   const word = (minLength: number, maxLength: number) =>
     fc.array(part, { minLength, maxLength }).map((parts) => parts.join(""));
   const action = fc.tuple(fc.constantFrom("put", "put", "many", "delete", "recurse", "flush"), word(1, 3));
   const actions = fc.array(action, { maxLength: 15, size: "max" });
   const limits = fc.record({ dirtyKeys: fc.constantFrom(1, 100), deletedKeys: fc.constantFrom(1, 1000) });
-  fc.assert(
+  await fc.assert(
     fc.property(actions, actions, word(0, 1), word(0, 2), limits, (before, after, prefix, separator, few) => {
       const bench = new Bench(few).atLevel(LEVEL_WITH_TRIMMING);
       const present = new Set<string>();

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
 import type { StoredKey } from "../../../../shared/store/keys/stored-key.ts";
@@ -29,7 +29,7 @@ function expected(model: Map<string, string>, prefix: string, { size, after, isR
 
 test("a page equals the model's, wherever the changes are, and whatever happens while it is read", {
   tags: "long",
-}, () => {
+}, async () => {
   const folder = fc.constantFrom("a", "a/", "a/\0", "a/\uffff", "a/😀", "a0", "b/");
   const prefix = fc.oneof(folder, fc.constant(""));
   const key = fc.tuple(folder, fc.nat(200)).map((parts) => parts.join(""));
@@ -84,7 +84,7 @@ test("a page equals the model's, wherever the changes are, and whatever happens 
     }
     for (const check of checks) check();
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });
 
 test.for([false, true])(

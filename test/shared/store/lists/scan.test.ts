@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { OpenScan, OpenScans } from "../../../../shared/store/lists/open-scans.ts";
 import { KeyRecord } from "../../../../shared/store/memory/key-record.ts";
@@ -86,7 +86,7 @@ test.each(["\ud800", "k".repeat(513)])("a scan of the invalid prefix %j throws",
   expect(() => bench.store.hasChangedUnder(prefix, 0)).toThrow();
 });
 
-test("`hasChangedUnder` agrees with lastChangeUnder for recent and old indexes, flushed or not", () => {
+test("`hasChangedUnder` agrees with lastChangeUnder for recent and old indexes, flushed or not", async () => {
   const key = fc.constantFrom("a", "a/1", "a/2", "b", "b/1", "");
   const action = fc.oneof(
     fc.record({ type: fc.constant("put" as const), key: fc.constantFrom("a", "a/1", "a/2", "b", "b/1") }),
@@ -95,7 +95,7 @@ test("`hasChangedUnder` agrees with lastChangeUnder for recent and old indexes, 
     // Jumps far ahead, beyond the range in which `hasChangedUnder` searches recent changes.
     fc.record({ type: fc.constant("far" as const) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 20 }), key, fc.nat(40), (actions, prefix, back) => {
       const own = new Bench();
       for (const act of actions) {
@@ -117,7 +117,7 @@ test("`hasChangedUnder` agrees with lastChangeUnder for recent and old indexes, 
   );
 });
 
-test("each open list shows the keys as of its start, under random changes", { tags: "long" }, () => {
+test("each open list shows the keys as of its start, under random changes", { tags: "long" }, async () => {
   const key = fc.constantFrom("a", "a/1", "a/2", "a/3", "b", "b/1");
   const action = fc.oneof(
     { weight: 6, arbitrary: fc.tuple(fc.constant("put" as const), key) },
@@ -133,7 +133,7 @@ test("each open list shows the keys as of its start, under random changes", { ta
     keysPerFlush: fc.integer({ min: 1, max: 3 }),
     deletedKeys: fc.constantFrom(0, 1, 1000),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), few, (actions, limits) => {
       const own = new Bench(limits);
       const lists: { readonly scan: Iterator<unknown>; readonly left: unknown[] }[] = [];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { KeyHash } from "../../../../shared/store/keys/key-hash.ts";
 import { MAX_KEY_BYTES } from "../../../../shared/store/keys/keys.ts";
@@ -20,13 +20,13 @@ const HASHES = [0, 1, -1, -2, 0x7fff_ffff, -0x8000_0000];
 const hashOf = (key: string) => HASHES[utf8(key).reduce((sum, byte) => sum + byte, 0) % HASHES.length]!;
 
 describe("the index", () => {
-  test("KeyIndex behaves like a Map, even when hashes collide", { tags: "long" }, () => {
+  test("KeyIndex behaves like a Map, even when hashes collide", { tags: "long" }, async () => {
     const key = fc.oneof(
       fc.string({ unit: fc.constantFrom("a", "b", "\0", "ö"), minLength: 1, maxLength: 3 }),
       fc.nat(2000).map((number) => `key-${number}`),
     );
     const step = fc.record({ kind: fc.constantFrom("add", "add", "remove", "find", "prefetch"), key });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 600, size: "max" }), (steps) => {
         const index = new KeyIndex();
         const model = new Map<string, KeyRecord>();
@@ -74,9 +74,9 @@ describe("a hash", () => {
     });
   }
 
-  test("a key's hash does not depend on its offset in the buffer", () => {
+  test("a key's hash does not depend on its offset in the buffer", async () => {
     const hash = new KeyHash();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: MAX_KEY_BYTES }), fc.nat(20), (key, offset) => {
         const moved = new Uint8Array(offset + key.length + 1).fill(0x61);
         moved.set(key, offset);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { Subscriptions } from "../../../../shared/store/memory/subscriptions.ts";
 import { Bench, del, put } from "../support.ts";
@@ -49,14 +49,14 @@ describe("subscriptions", () => {
     expect(woken).toEqual(["first", "=k", "=k", "=k"]);
   });
 
-  test("a cancelled subscription is never woken, in any order of subscribing and cancelling", () => {
+  test("a cancelled subscription is never woken, in any order of subscribing and cancelling", async () => {
     const name = fc.constantFrom("", "a", "ab", "abc", "b", "ba");
     const step = fc.oneof(
       fc.record({ do: fc.constantFrom("key" as const, "prefix" as const), name }),
       fc.record({ do: fc.constant("cancel" as const), which: fc.nat() }),
       fc.record({ do: fc.constant("change" as const), name }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const all = new Subscriptions();
         const live = new Map<number, { matches: (key: string) => boolean; cancel: () => void }>();

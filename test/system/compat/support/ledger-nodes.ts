@@ -5,7 +5,7 @@ import { call } from "../../../support/process/http.ts";
 import type { NodeSpec } from "../../../support/process/node.ts";
 import { ProcessNode } from "../../../support/process/node.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
-import { PINNED_NODE } from "../../../support/process/sandbox.ts";
+import { NODE } from "../../../support/process/sandbox.ts";
 import { until } from "../../../support/until.ts";
 import type { Release } from "./release.ts";
 import { PRESENT } from "./release.ts";
@@ -32,7 +32,7 @@ export class LedgerNode extends ProcessNode {
     const raftLite = (name: string, args: readonly string[]) => {
       const { program, release } = installed;
       const words = [join(release.folder, MAIN), ...args, "--program", program];
-      return sandbox.run(`${name}, ${program}, ${release.name} release`, PINNED_NODE, words, {
+      return sandbox.run(`${name}, ${program}, ${release.name} release`, NODE, words, {
         env: withCompileCache(),
       });
     };

@@ -2,7 +2,7 @@ import { cpSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from "
 import { join } from "node:path";
 import { pack, run } from "../../../package/tarball/project.ts";
 import { findTool } from "../../../support/process/find-tool.ts";
-import { CHECKOUT, PINNED_NODE } from "../../../support/process/sandbox.ts";
+import { CHECKOUT, NODE } from "../../../support/process/sandbox.ts";
 import { until } from "../../../support/until.ts";
 import type { Namespace } from "./namespace.ts";
 
@@ -62,9 +62,9 @@ function copyPrograms(base: string): void {
   const copy = (from: string, to = from): void =>
     cpSync(realpathSync(from), join(base, to), { recursive: true });
   const tools = ["/usr/bin/env", ...["sh", "rm", "mkdir", "chown", "date"].map((name) => `/bin/${name}`)];
-  const libraries = run("ldd", [PINNED_NODE, ...tools], base).match(/\/\S+(?= \(0x)/g) ?? [];
+  const libraries = run("ldd", [NODE, ...tools], base).match(/\/\S+(?= \(0x)/g) ?? [];
   for (const path of new Set([...tools, ...libraries])) copy(path);
-  copy(PINNED_NODE, "/usr/local/bin/node");
+  copy(NODE, "/usr/local/bin/node");
   copy(join(realpathSync(findTool("npm")!), "../.."), "/usr/local/lib/node_modules/npm");
   symlinkSync("../lib/node_modules/npm/bin/npm-cli.js", join(base, "usr/local/bin/npm"));
 }

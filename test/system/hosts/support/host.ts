@@ -7,7 +7,7 @@ import type { CloudConfig } from "../../../cli/ec2/support/launch.ts";
 import type { CommandOutcome } from "../../../cli/ec2/support/ssm-commands.ts";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
-import { PINNED_NODE } from "../../../support/process/sandbox.ts";
+import { NODE } from "../../../support/process/sandbox.ts";
 import { until } from "../../../support/until.ts";
 import type { Cloud } from "./cloud.ts";
 import type { Volume } from "./volume.ts";
@@ -46,7 +46,7 @@ export class Host {
   ): Promise<Host> {
     const place = mkdtempSync(join(sandbox.directory, `${name}-`));
     const unique = place.replaceAll("/", "-").replace(/^-/, "");
-    const words = [join(import.meta.dirname, "enter-host"), unique, place, PINNED_NODE, cloud.directory];
+    const words = [join(import.meta.dirname, "enter-host"), unique, place, NODE, cloud.directory];
     const process = networkInterface.spawn(`host ${name}`, words[0]!, words.slice(1));
     sandbox.atEnd(async () => {
       await process.ended();

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
-import { CHECKOUT, PINNED_NODE } from "../../../support/process/sandbox.ts";
+import { CHECKOUT, NODE } from "../../../support/process/sandbox.ts";
 import type { NetworkInterface } from "./vpc.ts";
 
 const RESTART = "systemctl restart raft-lite";
@@ -11,7 +11,7 @@ const RESTARTED = ".restarted";
 
 /** Stand-ins for the programs that the docs call. `systemctl` prints its words, and waits for `Machine.type` to act on them. */
 const PROGRAMS = {
-  "raft-lite": `exec "${PINNED_NODE}" "${CHECKOUT}/bin/raft-lite.js" "$@"`,
+  "raft-lite": `exec "${NODE}" "${CHECKOUT}/bin/raft-lite.js" "$@"`,
   sudo: 'exec "$@"',
   systemctl: `printf '\\n%s\\n' "systemctl $*"
 for _ in $(seq 1200); do rm ${RESTARTED} 2>/dev/null && exit; sleep 0.05; done; exit 1`,

@@ -10,7 +10,7 @@ import { FakeCloud } from "../../../cli/ec2/support/fake-cloud.ts";
 import type { Call } from "../../../cli/ec2/support/misbehaviour.ts";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
-import { CHECKOUT, PINNED_NODE } from "../../../support/process/sandbox.ts";
+import { CHECKOUT, NODE } from "../../../support/process/sandbox.ts";
 import { until } from "../../../support/until.ts";
 import { Cloud } from "./cloud.ts";
 import { Host } from "./host.ts";
@@ -89,7 +89,7 @@ export class Region {
       AWS_EC2_METADATA_DISABLED: "true",
     };
     const [program, ...enter] = this.#vpc.client.enter;
-    const command = [...enter, PINNED_NODE, join(CHECKOUT, "bin/raft-lite.js"), ...words];
+    const command = [...enter, NODE, join(CHECKOUT, "bin/raft-lite.js"), ...words];
     return this.#sandbox.run(words.join(" "), program!, command, { env });
   }
 

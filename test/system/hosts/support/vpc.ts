@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
-import { PINNED_NODE } from "../../../support/process/sandbox.ts";
+import { NODE } from "../../../support/process/sandbox.ts";
 import { until } from "../../../support/until.ts";
 
 const execute = promisify(execFile);
@@ -41,7 +41,7 @@ export class Vpc {
     await vpc.#onSwitch("link", "set", "br0", "up");
     vpc.#client = await vpc.attach("client", clientAddress);
     vpc.#gate = join(mkdtempSync(join(sandbox.directory, "gate-")), "socket");
-    const gate = vpc.#client.spawn("gate", PINNED_NODE, [join(import.meta.dirname, "gate.ts"), vpc.#gate]);
+    const gate = vpc.#client.spawn("gate", NODE, [join(import.meta.dirname, "gate.ts"), vpc.#gate]);
     await gate.line("open");
     return vpc;
   }

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { steps } from "./generate/steps.ts";
 import type { Step } from "./request.ts";
 import { describeStep } from "./request.ts";
@@ -64,15 +64,20 @@ export async function fuzz(options: FuzzOptions): Promise<FuzzResult> {
     }
   };
   let failed: { readonly plan: Plan; readonly failure: Failure } | null = null;
-  const property = fc.asyncProperty(plans(clusters, stepsPerRun, raw), async (plan) => {
+  const property = fc.property(plans(clusters, stepsPerRun, raw), async (plan) => {
     const failure = await play(plan, plan.steps);
     if (failure === null) return;
     failed = { plan, failure };
     throw failure.error;
   });
+  let details!: fc.RunDetails<[Plan]>;
+  const onAllRunsComplete = (result: fc.RunDetails<[Plan]>): void => {
+    details = result;
+  };
   // Disable fast-check's shrinking, which does not understand steps.
-  const details = await fc.check(property, {
-    ...{ seed, numRuns: runs, endOnFailure: true },
+  await fc.assert(property, {
+    ...{ seed, numRuns: runs, endOnFailure: true, noDefaultPlugins: true },
+    plugins: [() => ({ onAllRunsComplete })],
     ...(path !== undefined && { path }),
   });
   const asked = { requests, statuses: new Map(tally) };

@@ -30,7 +30,7 @@ export async function shrink(
     return true;
   };
   for (let length = Math.ceil(smallest.steps.length / 2); length >= 1; length = nextLength(length)) {
-    for (let from = 0; from < smallest.steps.length && hasTime(); ) {
+    for (let from = 0; from < smallest.steps.length && hasTime();) {
       const rest = [...smallest.steps.slice(0, from), ...smallest.steps.slice(from + length)];
       if (!(await accept(rest))) from += length;
     }

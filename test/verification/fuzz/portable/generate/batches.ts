@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { toBase64 } from "../bytes.ts";
 import type { FuzzBody } from "../request.ts";
 import { anything, key, prefix, value } from "./texts.ts";

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { FuzzBody } from "../request.ts";
 import { anything, character, key, plainKey, value } from "./texts.ts";
 

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /** Ways to write one key in a path: all of them mean the same. */
 const spellings: readonly ((key: string) => string)[] = [

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /** Values of every parameter that the contract knows, right ones and wrong ones. */
 

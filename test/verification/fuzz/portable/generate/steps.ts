@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { FuzzBody, FuzzRequest, Step } from "../request.ts";
 import { batchBody } from "./batches.ts";
 import { commandBody } from "./commands.ts";

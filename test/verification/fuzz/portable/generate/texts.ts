@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /**
  * Any code point that UTF-8 can encode, of every encoded length. fast-check's own generator would build a table of all code
