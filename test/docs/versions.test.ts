@@ -2,19 +2,12 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
-/**
- * Checks the tools that the manual tells a reader to install. Without a version, npm picks the newest release that accepts
- * the reader's Node, and under Node 20 that wrangler cannot start the guides' Workers.
- */
+/** Checks that the manual tells a reader to install the versions of the tools with which its examples are tested. */
 
 const ROOT = join(import.meta.dirname, "../..");
 const read = (file: string) => readFileSync(join(ROOT, file), "utf8");
 
-/** The package `node` installs the binary of its own version. The oldest pinned version is the one that every platform has. */
-const [node] = Object.values<string>(
-  JSON.parse(read("scripts/pinned-node/package.json")).optionalDependencies,
-).sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
-const versions: Record<string, string> = { ...JSON.parse(read("package.json")).devDependencies, node };
+const { devDependencies: versions, engines } = JSON.parse(read("package.json"));
 
 const installs = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT }).flatMap((file) =>
   [...read(file).matchAll(/npm (?:i|install) (?:-D|--save-dev) [^`#\n]+/g)].map(([line]) => ({
@@ -28,10 +21,17 @@ test("the manual's lines that install tools are found", () => {
   expect(installs.map(({ file }) => file)).toContain(join("docs", "start", "first-object.md"));
 });
 
-test.for(installs)("$file installs a Node, and the versions that the repository pins", ({ words }) => {
+test.for(installs)("$file installs the versions that the repository pins", ({ words }) => {
   const packages = words.filter((word) => !word.startsWith("-"));
   const names = packages.map((word) => word.replace(/(?<=.)@.*/, ""));
   expect(packages).toEqual(names.map((name) => `${name}@${versions[name]}`));
-  expect(names).toContain("node");
   expect(words).toContain("--save-exact");
 });
+
+test.for(["README.md", "CONTRIBUTING.md", "docs/start/install.md", "docs/start/platforms.md"])(
+  "%s asks for the Node that package.json requires",
+  (file) => {
+    const asked = [...read(file).matchAll(/ (\d[\d.]*) or newer/g)].map(([, version]) => `>=${version}`);
+    expect(new Set(asked)).toEqual(new Set([engines.node]));
+  },
+);

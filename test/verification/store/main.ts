@@ -24,7 +24,7 @@ for (let seed = first; seed < first + count; seed++) {
     runSeed(seed, values.trace ? console.log : () => undefined);
   } catch (error) {
     console.log(`seed ${seed} failed: ${(error as Error).stack}`);
-    console.log(`replay: npx node test/verification/store/main.ts --seed ${seed} --trace`);
+    console.log(`replay: node test/verification/store/main.ts --seed ${seed} --trace`);
     process.exitCode = 1;
     break;
   }
