@@ -1,29 +1,24 @@
-// How the launcher's processes end.
+// How the launcher's process ends.
 import { readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { isatty } from "node:tty";
 
-/** Two deliveries of a signal within this time are taken for one, such as a key press that reached two processes. */
-export const SAME_SIGNAL_MS = 1000;
+/** If npm exits within this time after a SIGHUP, the hangup is taken for the cause. */
+const HANGUP_MS = 1000;
 
 /** Without a terminal, SIGHUP does not stop a node (cli/support/process/stop-signals.ts). */
 export const outlastsHangup = process.platform !== "win32" && !isatty(1) && !isatty(2);
 
 /**
- * Ends this process by a signal, or else with the exit code that shells report for it: process 1 is not ended by its own
- * signals, Node ignores SIGPIPE, and Windows has no signals to send.
- * @param {NodeJS.Signals} signal
+ * Linux drops a signal for which process 1 has no listener. A container would then ignore a stop while its node starts. So
+ * this exits with the code that shells report for the signal.
  */
-export function dieBy(signal) {
-  process.removeAllListeners(signal);
-  if (process.platform !== "win32") process.kill(process.pid, signal);
-  process.exit(128 + constants.signals[signal]);
-}
-
-/** Linux drops a signal for which process 1 has no listener. A container would then ignore a stop while its node starts. */
 export function endAtUnhandledSignals() {
   for (const signal of ["SIGINT", "SIGTERM"]) {
-    process.on(signal, () => process.listenerCount(signal) === 1 && dieBy(signal));
+    process.on(
+      signal,
+      () => process.listenerCount(signal) === 1 && process.exit(128 + constants.signals[signal]),
+    );
   }
 }
 
@@ -46,17 +41,17 @@ export function stopWithNpm() {
     clearInterval(timer);
     const goneAt = performance.now();
     // Node handles signals after timers.
-    setImmediate(() => hungUpAt < goneAt - SAME_SIGNAL_MS && process.kill(process.pid, "SIGTERM"));
+    setImmediate(() => hungUpAt < goneAt - HANGUP_MS && process.kill(process.pid, "SIGTERM"));
   }, 100).unref();
   // The shell sends SIGHUP to the whole job. npm dies of it, because Node undoes what nohup has set.
   if (outlastsHangup) process.on("SIGHUP", () => (hungUpAt = performance.now()));
 }
 
 /**
- * Reads a process's status from proc(5), or returns undefined if it is gone. State "T" is stopped, and "Z" a zombie.
+ * Reads a process's status from proc(5), or returns undefined if it is gone. State "Z" is a zombie.
  * @param {number | undefined} pid
  */
-export function processStatus(pid) {
+function processStatus(pid) {
   try {
     const [, name, state, parent] = /\((.*)\) (.) (\d+)/s.exec(readFileSync(`/proc/${pid}/stat`, "latin1"));
     return { name, state, parent: Number(parent) };

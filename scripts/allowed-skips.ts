@@ -9,7 +9,6 @@ interface AllowedSkip {
 
 const ROOT = "root may write everywhere, so the gate also runs it as another user";
 const NO_CRASH = "this storage cannot be made to lose unsynced writes";
-const NEW_NODE = "the machine has no Node older than 22";
 
 /** The tests that may be skipped. Any other skip fails CI, because .ci/run installs everything that the tests need. */
 export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
@@ -20,11 +19,5 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     file: "test/system/process/power-cut.slow.test.ts",
     name: "a power cut",
     reason: "the machine does not allow loop mounts",
-  },
-  { file: "test/system/process/launcher.test.ts", name: "which Node it needs", reason: NEW_NODE },
-  {
-    file: "test/system/process/crash.slow.test.ts",
-    name: "an older Node of the machine's own",
-    reason: NEW_NODE,
   },
 ];

@@ -1,33 +1,40 @@
 import { spawnSync } from "node:child_process";
-import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 
-const AS_NODE_20 = "--no-experimental-strip-types";
-
-/** Runs Node in a copy of some files, which has dependencies but no devDependencies. */
+/** Runs Node in a copy of some files, which has no node_modules. */
 function runInCopy(files: readonly string[], words: readonly string[]) {
   const cwd = mkdtempSync(join(tmpdir(), "raft-lite-settings-"));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   for (const file of ["package.json", ...files]) cpSync(file, join(cwd, file), { recursive: true });
-  mkdirSync(join(cwd, "node_modules/commander"), { recursive: true });
   return spawnSync(process.execPath, words, { cwd, env: {}, encoding: "utf8" });
 }
 
 test.for([
   ["scripts/prepare.js", 0],
-  [`${AS_NODE_20} scripts/prepare.js`, 1],
   ["scripts/finish-install.js", 1],
-  [`${AS_NODE_20} scripts/finish-install.js --optional`, 1],
-  [`${AS_NODE_20} bin/raft-lite.js start`, 1],
+  ["bin/raft-lite.js start", 1],
 ] as const)(
   "without the devDependencies, `node %s` names the settings that omit them",
   { tags: "long" },
   ([line, status]) => {
-    expect(runInCopy(["bin", "scripts", "cli/main.ts"], line.split(" "))).toMatchObject({
+    expect(runInCopy(["bin", "scripts", "cli", "ec2-node", "shared"], line.split(" "))).toMatchObject({
       status,
       stderr: expect.stringMatching(/^.*NODE_ENV=production.*omit=dev.*\n$/),
+    });
+  },
+);
+
+test.for(["scripts/prepare.js", "scripts/finish-install.js", "scripts/finish-install.js --optional"])(
+  "without type stripping, `node %s` says in one line which Node it needs",
+  { tags: "long" },
+  (line) => {
+    const oldest = JSON.parse(readFileSync("package.json", "utf8")).engines.node.replace(">=", "");
+    expect(runInCopy(["scripts"], ["--no-strip-types", ...line.split(" ")])).toMatchObject({
+      status: 1,
+      stderr: `raft-lite needs Node ${oldest} or newer (found ${process.version})\n`,
     });
   },
 );

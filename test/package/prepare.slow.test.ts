@@ -61,12 +61,15 @@ test.for([
   expect(stderr).toMatch(/^raft-lite[^\n]*npm ci --include=dev[^\n]*\n$/);
 });
 
-test("a global install from inside the clone advises `npm pack`, even on a Node without TypeScript support", () => {
+test("a global install from inside the clone advises `npm pack`", () => {
   const bare = mkdtempSync(join(directory, "bare-"));
   for (const file of ["package.json", "scripts"]) cpSync(file, join(bare, file), { recursive: true });
-  const words = ["--no-experimental-strip-types", "scripts/prepare.js"];
   const env = { ...process.env, INIT_CWD: bare, npm_config_global: "true" };
-  const { status, stderr } = spawnSync(process.execPath, words, { cwd: bare, env, encoding: "utf8" });
+  const { status, stderr } = spawnSync(process.execPath, ["scripts/prepare.js"], {
+    cwd: bare,
+    env,
+    encoding: "utf8",
+  });
   expect(status).toBe(1);
   expect(stderr).toMatch(/^raft-lite[^\n]*npm pack[^\n]*\n$/);
 });
@@ -84,11 +87,11 @@ test.for([".", "cli"])(
         env: { PATH: process.env.PATH, HOME: directory, NODE_OPTIONS },
         encoding: "utf8",
       });
-    for (const options of ["--no-experimental-strip-types", ""])
-      expect(npx(options)).toMatchObject({
-        status: 1,
-        stderr: expect.stringMatching(/^raft-lite.*npm ci.*\n$/),
-      });
+    expect(npx("--no-strip-types")).toMatchObject({
+      status: 1,
+      stderr: expect.stringMatching(/^raft-lite needs Node .*\n$/),
+    });
+    expect(npx("")).toMatchObject({ status: 1, stderr: expect.stringMatching(/^raft-lite.*npm ci.*\n$/) });
     symlinkSync(resolve("node_modules"), join(bare, "node_modules"));
     expect(npx("")).toMatchObject({ status: 0, stderr: "" });
   },

@@ -7,12 +7,7 @@ import { withTiming } from "./timings.ts";
 /** Where nodes are run. */
 export interface Launcher {
   readonly directory: string;
-  raftLite(
-    name: string,
-    args: readonly string[],
-    options?: Partial<RunOptions>,
-    runtime?: string | undefined,
-  ): Running;
+  raftLite(name: string, args: readonly string[], options?: Partial<RunOptions>): Running;
 }
 
 export interface NodeSpec {
@@ -26,8 +21,6 @@ export interface NodeSpec {
   readonly cwd?: string;
   /** Environment variables to add to those of the test process. */
   readonly env?: NodeJS.ProcessEnv;
-  /** The Node executable to use in place of the pinned version. */
-  readonly runtime?: string;
 }
 
 /** One node and the command line that runs it, over all its starts. */
@@ -66,13 +59,13 @@ export class ProcessNode extends TestNode {
   /** Starts the node, always with the same command line. Does not wait until it is ready. */
   override start(): Running {
     if (this.running) throw new Error(`node ${this.id} runs already`);
-    const { id, port, words, cwd, env, runtime } = this.#spec;
+    const { id, port, words, cwd, env } = this.#spec;
     const args = ["node", "--id", id, "--port", String(port), ...withTiming(words)];
     const options = {
       ...(cwd !== undefined && { cwd }),
       ...(env !== undefined && { env: { ...process.env, ...env } }),
     };
-    this.#process = this.#sandbox.raftLite(`node ${id}`, args, options, runtime);
+    this.#process = this.#sandbox.raftLite(`node ${id}`, args, options);
     this.#processes.push(this.#process);
     return this.#process;
   }
