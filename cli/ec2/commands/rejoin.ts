@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
+import { mayBePeer, OLDEST_PEER } from "../../../shared/release.ts";
 import { discover } from "../aws/discover.ts";
 import type { DeployContext } from "../context/deploy-context.ts";
 import type { ClusterHealth } from "../nodes/health.ts";
@@ -141,6 +142,14 @@ async function requirePossible(
   evenIfWell: boolean,
 ): Promise<void> {
   const line = (words: string): string => `\`${context.commandLine(words)}\``;
+  const { version } = found.record.bundle;
+  if (!mayBePeer(version)) {
+    throw new RaftLiteError(
+      "level-too-low",
+      `keeping a node's id needs release ${OLDEST_PEER} or later, and the cluster runs ${version}: ` +
+        `run ${line("update")} first, or ${line(`replace ${node} --new-node`)} to replace it with a new node`,
+    );
+  }
   requireMajority(context, health, node);
   const members = await requireMembers(context, found, node);
   const member = members.find(({ id }) => id === node);

@@ -99,6 +99,13 @@ describe("`ec2 update` from a release before 0.12", () => {
     await expectAllRun(d, d.bundle.version);
   });
 
+  test("until then, `replace --keep-id` discards no data, because the old release may not take the id back", async () => {
+    const { error } = await runUnchanged(await runningRelease(), "replace B --keep-id --force");
+    expect(error?.message).toMatch(
+      /runs 0\.11\.0: run `.* ec2 update .*` first, or `.* replace B --new-node/,
+    );
+  });
+
   test("until then, `replace` and `up` keep the cluster on its own release", async () => {
     const d = await runningRelease();
     expect([(await d.replace("B")).code, (await d.up()).code]).toEqual([0, 0]);
