@@ -1,4 +1,5 @@
 import { PassThrough } from "node:stream";
+import { text } from "node:stream/consumers";
 import { describe, expect, test } from "vitest";
 import { confirm } from "../../../../cli/ec2/context/confirm.ts";
 import { isUsageError } from "../../../../shared/config/usage-error.ts";
@@ -10,7 +11,7 @@ async function answer(keys: string, ends = false): Promise<{ yes: boolean; shown
   input.write(keys);
   if (ends) input.end();
   const yes = await confirm("Create these?", input, output);
-  return { yes, shown: String(output.read()) };
+  return { yes, shown: await text(output.end()) };
 }
 
 describe("the confirmation prompt", () => {

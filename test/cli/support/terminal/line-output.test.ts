@@ -1,4 +1,5 @@
 import { PassThrough, Writable } from "node:stream";
+import { text } from "node:stream/consumers";
 import { expect, test } from "vitest";
 import { LineOutput } from "../../../../cli/support/terminal/line-output.ts";
 
@@ -27,12 +28,12 @@ function stuckStream(): { stream: Writable; taken: string[]; release(): void } {
   };
 }
 
-test("`LineOutput` writes lines in order", () => {
+test("`LineOutput` writes lines in order", async () => {
   const stream = new PassThrough();
   const output = new LineOutput(stream, 1000, notice);
   output.write("a");
   output.write("b");
-  expect(stream.read().toString()).toBe("a\nb\n");
+  expect(await text(stream.end())).toBe("a\nb\n");
 });
 
 test("with a stalled reader, lines are dropped and counted, and memory stays bounded", async () => {

@@ -18,6 +18,13 @@ function fakeChecks(): (count: number) => void {
   return (count) => void vi.advanceTimersByTime(count * 1000);
 }
 
+class StrongRef {
+  readonly deref: () => object;
+  constructor(target: object) {
+    this.deref = () => target;
+  }
+}
+
 const turn = () => new Promise(setImmediate);
 
 describe.each([
@@ -71,6 +78,9 @@ describe.each([
     const { ask, set, solo, waiting } = await open({ maxWaits: 200 });
     const readers = Array.from({ length: 150 }, () => ask("x?stream"));
     await waiting(150);
+    // A garbage collection would drop the shared line, and cause one more read.
+    vi.stubGlobal("WeakRef", StrongRef);
+    onTestFinished(() => void vi.unstubAllGlobals());
     const get = vi.spyOn(solo.bench.store, "get");
     for (let value = 2; value <= 30; value++) {
       set("x", String(value));

@@ -236,8 +236,11 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
 
     test("a read of /v1/kv honours raft-forward: never", async () => {
       await kv.face.call("GET", "/v1/kv/x", null, { "raft-forward": "never" });
-      expect(kv.solo.api.asked).toMatchObject([
-        { what: "read", options: { timeoutMs: 5000, forward: false } },
+      expect(kv.solo.api.asked).toEqual([
+        {
+          what: "read",
+          options: { timeoutMs: 5000, forward: false, keys: [{ key: "x", isPrefix: false, page: null }] },
+        },
       ]);
     });
 
