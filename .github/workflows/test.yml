@@ -15,7 +15,7 @@ concurrency:
 jobs:
   # Every suite that needs only Node. `.ci/run --all` adds those that need root or other programs.
   test:
-    name: ${{ matrix.run }} (${{ matrix.os }}, Node ${{ matrix.node }})
+    name: ${{ matrix.run }} (${{ matrix.os }})
     runs-on: ${{ matrix.os }}
     # The tests have not yet run on a real macOS or Windows.
     continue-on-error: ${{ !startsWith(matrix.os, 'ubuntu') }}
@@ -24,7 +24,6 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04]
-        node: [24]
         run:
           - npm run check
           - npm test
@@ -45,13 +44,8 @@ jobs:
           - npm run test:slow -- $SLOW_FILES --shard 2/3
           - npm run test:slow -- $SLOW_FILES --shard 3/3
         include:
-          # This Node and its own npm run the install. The scripts then run under the Node that `npm ci` has installed.
-          - { os: ubuntu-24.04, node: 20, run: npm test }
-          - { os: ubuntu-24.04, node: 20, run: "npm run test:package" }
-          - { os: ubuntu-24.04, node: 22, run: npm test }
-          - { os: ubuntu-24.04, node: 26, run: "npm run test:package" }
-          - { os: macos-15, node: 24, run: npm test }
-          - { os: windows-2025, node: 24, run: npm test }
+          - { os: macos-15, run: npm test }
+          - { os: windows-2025, run: npm test }
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
@@ -60,7 +54,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
         with:
-          node-version: ${{ matrix.node }}
+          node-version-file: .node-version
           cache: npm
       - run: npm ci
       # The omitted files need Python, nginx or the tools of file systems. Other tests skip themselves if a program is missing.

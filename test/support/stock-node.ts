@@ -1,13 +1,15 @@
 import { delimiter, join } from "node:path";
 import { condaPackage } from "../../scripts/conda.ts";
 
-/** Releases of Node as people install them. conda-forge's packages contain the npm that each release comes with. */
+// Releases of Node as people install them. conda-forge's packages contain the npm that each release comes with.
+
+/** Too old for Raft Lite. AWS CloudShell has it. */
 export const NODE_20 = "20.20.2";
-export const NODE_22 = "22.22.3";
+/** Runs only the EC2 bundle, because Amazon Linux 2023 packages no newer Node. */
 export const NODE_24 = "24.16.0";
+/** The oldest release that package.json allows. */
+export const OLDEST_NODE = "26.1.0";
 export const NODE_26 = "26.10.0";
-/** The first LTS release of Node 22. The `engines` of the bundler's binaries exclude it. */
-export const EARLY_NODE_22 = "22.11.0";
 
 export const stockNode = (version: string): string => condaPackage("nodejs", version);
 

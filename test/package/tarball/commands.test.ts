@@ -5,7 +5,7 @@ import { test } from "../../support/process/sandbox-test.ts";
 import { testCredentials, testQuickUses } from "./command-line-tests.ts";
 import { EC2_USE, LAB_USES, runUse } from "./command-uses.ts";
 import { InstalledCommand } from "./installed-command.ts";
-import { PINNED, Project, RUNTIME_NAMES } from "./project.ts";
+import { CURRENT, Project, RUNTIME_NAMES } from "./project.ts";
 
 /** Tests of the installed CLI that are too slow for tarball.test.ts. */
 
@@ -23,7 +23,7 @@ afterAll(() => project?.dispose());
 describe.each(RUNTIME_NAMES)("the installed CLI under the runtime %s", (name) => {
   const open = (sandbox: Sandbox) => new InstalledCommand(sandbox, project, name);
 
-  if (name === PINNED)
+  if (name === CURRENT)
     test.for(LAB_USES)("with the installed CLI, $name", (use, { sandbox }) => runUse(use, open(sandbox)));
   else testQuickUses(open);
 

@@ -1,30 +1,23 @@
 import { readFileSync, statSync, writeFileSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { expect } from "vitest";
 import { INSTALL } from "../../support/install-page.ts";
-import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, NODE, test } from "../../support/process/sandbox-test.ts";
 import { blocksOf } from "./blocks-of.ts";
 import { pack, run } from "./project.ts";
 
 /**
- * Follows the Workers tutorial word for word, in an empty folder, as a reader who has only the README's oldest Node. Then
- * continues in that folder with the guide to remote calls.
+ * Follows the Workers tutorial word for word, in an empty folder. Then continues in that folder with the guide to remote
+ * calls.
  */
 
 const TUTORIAL = "docs/start/first-object.md";
 const CALLING = "docs/guides/calling-objects.md";
-const OLDEST_NODE = "20.20.2";
 
-test("under Node 20, the tutorial leads from an empty folder to signed-in users, and on to remote calls", {
+test("the tutorial leads from an empty folder to signed-in users, and on to remote calls", {
   timeout: 600_000,
 }, async ({ sandbox }) => {
   const [tools, project] = [sandbox.folder("tools"), sandbox.folder("project")];
-  const binary = `node-${process.platform}-${process.arch}`;
-  run(
-    "npm",
-    ["install", "--prefix", tools, "--no-audit", "--prefer-offline", `${binary}@${OLDEST_NODE}`],
-    tools,
-  );
   const elsewhere = (process.env.PATH ?? "").split(delimiter).filter((path) => !path.startsWith(CHECKOUT));
   const env = {
     // Leave out the settings that `npm run` and Vitest have taken from the checkout.
@@ -33,7 +26,7 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
         ([name]) => !/^(VITEST|CLOUDFLARE_LOAD_|npm_config_(local_prefix|allow_scripts))/.test(name),
       ),
     ),
-    PATH: [join(tools, "node_modules", binary, "bin"), ...elsewhere].join(delimiter),
+    PATH: [dirname(NODE), ...elsewhere].join(delimiter),
     NODE_OPTIONS: "",
     NO_COLOR: "1",
     XDG_CONFIG_HOME: sandbox.folder("config"),
@@ -45,7 +38,6 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
     CLOUDFLARE_CF_FETCH_ENABLED: "false",
   };
   const shell = (lines: string) => run("sh", ["-ec", lines], project, env);
-  expect(shell("node --version")).toBe(`v${OLDEST_NODE}\n`);
 
   const write = (file: string, text: string) => writeFileSync(join(project, file), text);
   const [port] = await sandbox.ports(1);
@@ -122,7 +114,7 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
   expect(shell(`${upload} --dry-run`)).toContain("env.SHOWS (Show)");
 
   const tokenOf = (user: string, keyFile = ".dev.vars") =>
-    shell(`npx node --env-file=${keyFile} token.ts ${user}`).trim();
+    shell(`node --env-file=${keyFile} token.ts ${user}`).trim();
   const [ann, bob, otherKey] = [tokenOf("ann"), tokenOf("bob"), tokenOf("ann", ".production.vars")];
   const statusOf = (path: string, token: string, body = "") =>
     shell(
@@ -130,7 +122,7 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
     );
 
   write("endless-token.ts", tokenScript!.replace('.setExpirationTime("1h")', ""));
-  const endless = shell("npx node --env-file=.production.vars endless-token.ts ann").trim();
+  const endless = shell("node --env-file=.production.vars endless-token.ts ann").trim();
 
   // A local Worker with the production key and no data stands in for the deployed one.
   stop = await serve(
@@ -156,7 +148,7 @@ test("under Node 20, the tutorial leads from an empty folder to signed-in users,
   write("src/index.ts", remoteWorker!);
   write("src/call.ts", caller!.replace("localhost:8787", host).replace("TOKEN", ann));
   await serve();
-  await sandbox.run("caller", "npx", ["node", "src/call.ts"], { cwd: project, env }).line(/^ann$/, 60_000);
+  await sandbox.run("caller", NODE, ["src/call.ts"], { cwd: project, env }).line(/^ann$/, 60_000);
   expectResponses(blocksOf(CALLING, "sh")[0]!, ["200"]);
 
   const bookWith = (token: string) =>

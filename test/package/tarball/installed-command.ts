@@ -18,7 +18,7 @@ export class InstalledCommand {
     const others = Object.entries(project.environment(runtime)).filter(([name]) => !name.startsWith("AWS_"));
     this.sandbox = sandbox;
     this.env = { ...Object.fromEntries(others), HOME: sandbox.directory, AWS_EC2_METADATA_DISABLED: "true" };
-    this.#node = runtime.node;
+    this.#node = runtime;
     this.#file = join(project.installed, "bin/raft-lite.js");
   }
 

@@ -4,20 +4,11 @@ import { tmpdir } from "node:os";
 import { basename, delimiter, dirname, join } from "node:path";
 import { INSTALL } from "../../support/install-page.ts";
 import { CHECKOUT, NODE } from "../../support/process/sandbox-test.ts";
+import { OLDEST_NODE } from "../../support/stock-node.ts";
 import { packedTarball } from "../support/packed-tarball.ts";
 
-/** A Node that runs the package. */
-interface Runtime {
-  readonly node: string;
-  /** The Node flags that a program needs to start an embedded node. The command line sets them itself. */
-  readonly options: readonly string[];
-}
-
-/**
- * The Node versions to test besides the pinned one: the oldest that package.json supports, the active LTS release, and those in
- * RAFT_LITE_TEST_NODES, e.g. "22.13.0 26.10.0".
- */
-const VERSIONS = ["22.12.0", "26.15.1", ...(process.env.RAFT_LITE_TEST_NODES?.split(" ") ?? [])];
+/** The Node versions to test besides the current one: the oldest supported, and those in RAFT_LITE_TEST_NODES, e.g. "26.2.0 26.10.0". */
+const VERSIONS = [OLDEST_NODE, ...(process.env.RAFT_LITE_TEST_NODES?.split(" ") ?? [])];
 
 /** The entry points that also work in CommonJS projects. */
 export const COMMONJS_ENTRIES: readonly string[] = [
@@ -36,8 +27,8 @@ export const HAS_ONE_COPY: string = `
   });
   Promise.all(same).then((all) => console.log(String(all.every(Boolean))));`;
 
-export const PINNED = "the pinned Node";
-export const RUNTIME_NAMES: readonly string[] = [...VERSIONS.map((version) => `Node ${version}`), PINNED];
+export const CURRENT = "the current Node";
+export const RUNTIME_NAMES: readonly string[] = [...VERSIONS.map((version) => `Node ${version}`), CURRENT];
 
 /** An empty project with the packed package installed. */
 export class Project {
@@ -46,7 +37,7 @@ export class Project {
   /** The package's own folder. */
   readonly installed = join(this.directory, "node_modules/raft-lite");
   readonly tarball: string;
-  readonly #runtimes = new Map<string, Runtime>();
+  readonly #runtimes = new Map<string, string>([[CURRENT, NODE]]);
 
   constructor() {
     try {
@@ -60,12 +51,11 @@ export class Project {
   #prepare(): string {
     const tarball = pack(this.home);
     this.#install(this.directory, tarball);
-    this.#runtimes.set(PINNED, { node: NODE, options: [] });
     return tarball;
   }
 
-  /** Returns one of RUNTIME_NAMES, and installs it on first use. */
-  runtime(name: string): Runtime {
+  /** Returns the executable of one of RUNTIME_NAMES, and installs it on first use. */
+  runtime(name: string): string {
     const installed = this.#runtimes.get(name);
     if (installed !== undefined) return installed;
     const version = VERSIONS.find((one) => name === `Node ${one}`);
@@ -75,8 +65,8 @@ export class Project {
     return runtime;
   }
 
-  /** Returns an environment whose PATH resolves `node` to this runtime. */
-  environment({ node }: Runtime): NodeJS.ProcessEnv {
+  /** Returns an environment whose PATH resolves `node` to this executable. */
+  environment(node: string): NodeJS.ProcessEnv {
     const elsewhere = (process.env.PATH ?? "").split(delimiter).filter((path) => !path.startsWith(CHECKOUT));
     return { ...process.env, PATH: [dirname(node), ...elsewhere].join(delimiter), NODE_OPTIONS: "" };
   }
@@ -97,17 +87,11 @@ export class Project {
     run("npm", ["install", "--no-audit", "--no-fund", "--prefer-offline", spec], directory);
   }
 
-  #installNode(version: string): Runtime {
+  #installNode(version: string): string {
     const name = `node-${process.platform}-${process.arch}`;
     const directory = join(this.home, `node ${version}`);
     this.#install(directory, `${name}@${version}`);
-    return {
-      node: join(directory, "node_modules", name, "bin/node"),
-      options: [
-        "--disable-warning=ExperimentalWarning",
-        ...(version === "22.12.0" ? ["--experimental-sqlite"] : []),
-      ],
-    };
+    return join(directory, "node_modules", name, "bin/node");
   }
 }
 

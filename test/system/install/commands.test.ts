@@ -2,10 +2,10 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { INSTALL } from "../../support/install-page.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { NODE_20, NODE_22, NODE_24, NODE_26 } from "../../support/stock-node.ts";
+import { NODE_26, OLDEST_NODE } from "../../support/stock-node.ts";
 import { LIMIT_MS, serves, User } from "./user.ts";
 
-test.for([NODE_20, NODE_22, NODE_24, NODE_26])(
+test.for([OLDEST_NODE, NODE_26])(
   "under Node %s with its own npm, a user can clone, start, develop, and install the package or a git URL",
   async (version, { sandbox }) => {
     const user = new User(sandbox, version);
@@ -44,10 +44,6 @@ test.for([NODE_20, NODE_22, NODE_24, NODE_26])(
       app,
     );
     await command.ended(LIMIT_MS);
-    expect(command.lines).toEqual([
-      version === NODE_20
-        ? `raft-lite needs Node 22.12 or newer (found v${version}); install Node 24, or add it to this project with: npm install --save-dev --ignore-scripts=false node@24.18.1`
-        : "5",
-    ]);
+    expect(command.lines).toEqual(["5"]);
   },
 );
