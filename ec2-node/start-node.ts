@@ -73,7 +73,7 @@ export class HostedNode<Machine extends StateMachine> extends EmbeddedNode<Machi
  *
  * Throws a RaftLiteError with a one-line message. Invalid options cause `wrong-usage`, `bad-tls-file` or `bad-credential`.
  * Problems on this machine cause `port-in-use` (or a similar code), `directory-in-use`, `directory-unusable`,
- * `storage-damaged`, `restored-directory` or `sqlite-missing`.
+ * `storage-damaged` or `restored-directory`.
  *
  * @example
  * const node = await startNode({ id: "A", port: 9001, peers: ["B=127.0.0.1:9002", "C=127.0.0.1:9003"], dataDir: "data/A" });

@@ -180,7 +180,6 @@ type ListedCode =
   | "secret-malformed"
   | "bad-credential"
   | "bad-tls-file"
-  | "sqlite-missing"
   | "directory-in-use"
   | "directory-unusable"
   | "wrong-node"

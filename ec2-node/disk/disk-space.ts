@@ -1,4 +1,3 @@
-import type { StatsFs } from "node:fs";
 import { statfsSync } from "node:fs";
 import type { DiskSpace } from "../../shared/node/ports.ts";
 import type { NodeStorage } from "./storage.ts";
@@ -32,11 +31,9 @@ const UNKNOWN_SIZE = { capacity: Number.MAX_SAFE_INTEGER, available: Number.MAX_
 /** The capacity is a float. Named `size`, it would share its V8 shape with proposals, and turn their sizes into floats. */
 function fileSystemOf(directory: string): { readonly capacity: number; readonly available: number } {
   try {
-    const stats: StatsFs & { readonly frsize?: number } = statfsSync(directory);
-    const { blocks, bavail } = stats;
-    // Prefer `frsize`, the unit of the block counts, although older Node versions lack it. On Docker Desktop's mounts,
-    // `bsize` is 256 times too large.
-    const unit = stats.frsize || stats.bsize;
+    const { blocks, bavail, frsize, bsize } = statfsSync(directory);
+    // Prefer `frsize`, the unit of the block counts. On Docker Desktop's mounts, `bsize` is 256 times too large.
+    const unit = frsize || bsize;
     // Some network file systems report no size.
     return blocks === 0 ? UNKNOWN_SIZE : { capacity: blocks * unit, available: bavail * unit };
   } catch {

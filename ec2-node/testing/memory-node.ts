@@ -1,4 +1,5 @@
 import { randomInt } from "node:crypto";
+import { DatabaseSync } from "node:sqlite";
 import { TimeoutTimer } from "../../shared/node/adapters/timeout-timer.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
 import { RaftNode } from "../../shared/node/node.ts";
@@ -12,7 +13,6 @@ import { SqliteStorage } from "../../shared/storage/sqlite.ts";
 import { encodeSessionCommand } from "../../shared/store/commands/session-command.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { delayTimer } from "../../shared/store/locks/session-timers.ts";
-import { loadSqlite } from "../disk/storage.ts";
 import { afterDelay, realNow } from "./real-time.ts";
 
 /** The node's name in messages. Nothing connects to it. */
@@ -48,7 +48,7 @@ class MemoryStorage extends SqliteStorage {
 export async function startMemoryNode(onFatal: (error: unknown) => void): Promise<MemoryNode> {
   let aheadMs = 0;
   const clock: Clock = { now: realNow, wallTime: () => Date.now() + Math.round(aheadMs) };
-  const database = new (loadSqlite().DatabaseSync)(":memory:");
+  const database = new DatabaseSync(":memory:");
   database.exec("PRAGMA temp_store = MEMORY");
   const store = new KeyValueStore();
   const expiries = Reflect.get(store, EXPIRIES) as Expiries;

@@ -185,7 +185,7 @@ function isSeveral(text: string): boolean {
 
 /**
  * The value to bind for an empty blob. It is an empty view of a one-byte buffer, because Node 22 binds an array without
- * backing memory as NULL.
+ * backing memory as NULL. Nothing refuses to start a node there, and its state would silently differ from the others'.
  */
 const EMPTY_BLOB = new Uint8Array(new ArrayBuffer(1), 0, 0);
 

@@ -7,11 +7,6 @@ import { getOrAdd } from "../../shared/util/get-or-add.ts";
 export interface CrashingStorageOptions {
   /** Calls `done` when the disk has finished a sync, after a virtual time. Default: in a microtask. */
   readonly delay?: (done: () => void) => void;
-  /**
-   * How a database is copied. `bytes` serialises it, which needs Node 24.16 or later. `statements` replays every statement
-   * that has written to it.
-   */
-  readonly copies?: "bytes" | "statements";
 }
 
 /** Which unsynced transactions survive a crash: a random prefix, none, or all. */
@@ -44,9 +39,8 @@ export class CrashingStorage extends SqliteStorage {
    */
   readonly #image: DatabaseSync;
   /** The transactions after `#image`, oldest first. The first `#durable` transactions are durable. */
-  readonly #journal: LoggedStatement[][];
-  #durable: number;
-  readonly #copies: "bytes" | "statements";
+  readonly #journal: LoggedStatement[][] = [];
+  #durable = 0;
   /** Transactions that were moved from the journal into the image. */
   #moved = 0;
   #open: LoggedStatement[] = [];
@@ -56,21 +50,13 @@ export class CrashingStorage extends SqliteStorage {
   #failsNextSync = false;
   #stalled: (() => void)[] | null = null;
 
-  /** `content` and `journal` come from an earlier storage: the bytes of its database, and the transactions to replay on it. */
-  constructor(
-    options: CrashingStorageOptions = {},
-    content: Uint8Array | null = null,
-    journal: readonly LoggedStatement[][] = [],
-  ) {
+  /** `content` is the bytes of an earlier storage's database. */
+  constructor(options: CrashingStorageOptions = {}, content: Uint8Array | null = null) {
     const live = databaseOf(content);
-    if (journal.length > 0) replay(live, journal);
     super(live);
     this.#options = options;
-    this.#copies = options.copies ?? ("serialize" in live ? "bytes" : "statements");
     this.#live = live;
     this.#image = databaseOf(content);
-    this.#journal = [...journal];
-    this.#durable = journal.length;
   }
 
   /** How many transactions are written and not durable. */
@@ -106,7 +92,7 @@ export class CrashingStorage extends SqliteStorage {
           return;
         }
         this.#durable = Math.max(this.#durable, target - this.#moved);
-        if (this.#durable > MAX_JOURNAL && this.#copies === "bytes") this.#moveIntoImage();
+        if (this.#durable > MAX_JOURNAL) this.#moveIntoImage();
         resolve();
       };
       if (this.#options.delay === undefined) queueMicrotask(finish);
@@ -132,9 +118,7 @@ export class CrashingStorage extends SqliteStorage {
     const share = survival === "random" ? random() : survival === "all" ? 1 : 0;
     const kept = Math.min(this.unsynced, Math.floor(share * (this.unsynced + 1)));
     const left = this.#journal.slice(0, this.#durable + kept);
-    return this.#copies === "bytes"
-      ? new CrashingStorage(this.#options, this.#bytesAfter(left))
-      : new CrashingStorage(this.#options, null, left);
+    return new CrashingStorage(this.#options, this.#bytesAfter(left));
   }
 
   close(): void {
@@ -145,9 +129,7 @@ export class CrashingStorage extends SqliteStorage {
 
   /** Another disk with the same content. */
   copy(options: CrashingStorageOptions = this.#options): CrashingStorage {
-    return this.#copies === "bytes"
-      ? new CrashingStorage(options, this.#live.serialize())
-      : new CrashingStorage(options, null, this.#journal);
+    return new CrashingStorage(options, this.#live.serialize());
   }
 
   /** Serializes the database with the surviving transactions `left`. Uses the live database if none was lost. */
@@ -216,14 +198,8 @@ export class CrashingStorage extends SqliteStorage {
 }
 
 function databaseOf(content: Uint8Array | null): DatabaseSync {
+  // Loaded on demand, so that `raft-lite/sim` imports no module of Node, and its checkers load on any host.
   const sqlite = process.getBuiltinModule("node:sqlite");
-  // node:sqlite may be missing, because Node 22.12 has it only behind a flag. That is why it is not imported statically.
-  if ((sqlite as unknown) === undefined) {
-    throw new RaftLiteError(
-      "sqlite-missing",
-      `SQLite is not available in Node ${process.version}: use 22.13 or newer, or run 22.12 with --experimental-sqlite`,
-    );
-  }
   const database = new sqlite.DatabaseSync(":memory:");
   // Skip empty content, because a database that was never written has no pages to load.
   if (content !== null && content.length > 0) database.deserialize(content);

@@ -67,12 +67,8 @@ describe("an entry point imports only the modules that it needs", () => {
     expect(loaded.files.filter((file) => /\/(node|http|raft|store)\//.test(file))).toEqual([]);
   });
 
-  test("raft-lite/node-host and raft-lite/sim do not statically import node:sqlite, which may need a flag", {
-    tags: "long",
-  }, () => {
-    for (const name of ["raft-lite/node-host", "raft-lite/sim"]) {
-      expect(load(files[name]!).others).not.toContain("node:sqlite");
-    }
+  test("raft-lite/sim imports no module of Node", { tags: "long" }, () => {
+    expect(load(files["raft-lite/sim"]!).others.filter((name) => name.startsWith("node:"))).toEqual([]);
   });
 
   test.each([

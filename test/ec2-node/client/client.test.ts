@@ -81,7 +81,7 @@ test("an idle connection keeps no process alive", { tags: "long", timeout: 30_00
   const { url } = await listen(createServer({ keepAliveTimeout: 600_000 }, store));
   const program = `import { createClient } from "${new URL("../../../exports/client-node.ts", import.meta.url)}";
     console.log(String((await createClient({ nodes: ["${url}"] }).put("k", "v")).modifyIndex));`;
-  const words = ["--experimental-strip-types", "--input-type=module", "-e", program];
+  const words = ["--input-type=module", "-e", program];
   expect((await promisify(execFile)(process.execPath, words, { timeout: 25_000 })).stdout).toBe("7\n");
 });
 

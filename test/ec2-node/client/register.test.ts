@@ -18,12 +18,7 @@ test.for(["released", "replaced"])(
       const me = await createClient({ nodes: ["${node.url}"] }).register("me", "up", { ttlMs: 3_600_000 });
       setTimeout(() => { console.log("alive"); if (${end === "released"}) me.release(); }, 500).unref();
       process.on("exit", () => console.log(me.ended.reason?.code));`;
-    const child = spawn(process.execPath, [
-      "--experimental-strip-types",
-      "--input-type=module",
-      "-e",
-      program,
-    ]);
+    const child = spawn(process.execPath, ["--input-type=module", "-e", program]);
     onTestFinished(() => void child.kill());
     let output = "";
     child.stdout.on("data", (chunk) => (output += chunk));

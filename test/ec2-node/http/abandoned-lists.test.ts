@@ -27,14 +27,17 @@ async function connected(ready?: Promise<void>) {
   return { socket, ask, cancelled: () => cancel.mock.calls.length };
 }
 
-test("a streamed key listing is cancelled if the client disconnects before the response is ready", async () => {
-  let finish = (): void => undefined;
-  const { socket, ask, cancelled } = await connected(new Promise((resolve) => (finish = resolve)));
-  await ask(1);
-  await once(socket.end().resume(), "close");
-  finish();
-  await expect.poll(cancelled).toBe(1);
-});
+test.each([1, 20])(
+  "%i pipelined key listings are cancelled if the client disconnects before a response is ready",
+  async (count) => {
+    let finish = (): void => undefined;
+    const { socket, ask, cancelled } = await connected(new Promise((resolve) => (finish = resolve)));
+    await ask(count);
+    await once(socket.end().resume(), "close");
+    finish();
+    await expect.poll(cancelled).toBe(count);
+  },
+);
 
 test.each([1, 20])(
   "all response streams are cancelled if the client disconnects during the first of %i pipelined key listings",

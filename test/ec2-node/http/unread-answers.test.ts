@@ -1,4 +1,3 @@
-import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
@@ -78,17 +77,4 @@ test("at the memory limit, a response that shares another client's buffer is sti
   const shared = new Uint8Array(4 * PIECE);
   expect([statusOf(shared), statusOf(shared), statusOf(shared.slice())]).toEqual([200, 200, 429]);
   expect(statusOf(shared, connection(0, { encrypted: true }))).toBe(429);
-});
-
-test("closing a connection cancels its streamed key listings, even on Node 22, where the responses emit no event", () => {
-  const unread = new UnreadAnswers();
-  const socket = new EventEmitter() as Socket;
-  const cancel = vi.fn();
-  const admit = () =>
-    unread.admit(nodeHttpHost.respond(new ReadableStream({ cancel }), { status: 200, headers: {} }), socket);
-  admit();
-  admit();
-  Object.assign(socket, { destroyed: true }).emit("close");
-  admit();
-  expect(cancel).toHaveBeenCalledTimes(3);
 });

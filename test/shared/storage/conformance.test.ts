@@ -6,11 +6,6 @@ import { makeCrashingStorage, makeNodeStorage } from "./support.ts";
 
 testStorage("NodeStorage", makeNodeStorage, true, ["long"]);
 testStorage("CrashingStorage", () => makeCrashingStorage(), true);
-testStorage(
-  "CrashingStorage, copied by statements",
-  () => makeCrashingStorage(undefined, { copies: "statements" }),
-  true,
-);
 
 /** Broken adapters, and the check that must catch each. */
 const mutants: readonly {

@@ -55,8 +55,7 @@ export const storageChecks: readonly StorageCheck[] = [
       Number.MIN_SAFE_INTEGER,
       "",
       "text",
-      // Node 22 cuts text at a NUL character (docs/internals/state-machines.md).
-      navigator.userAgent === "Node.js/22" ? "😀 and ü" : "NUL \0 and 😀 and ü",
+      "NUL \0 and 😀 and ü",
       bytes.buffer,
       new ArrayBuffer(0),
     ];

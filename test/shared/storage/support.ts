@@ -3,7 +3,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeStorageOptions } from "../../../ec2-node/disk/storage.ts";
 import { openNodeStorage } from "../../../ec2-node/disk/storage.ts";
-import type { CrashingStorageOptions } from "../../../sim/cluster/crashing-storage.ts";
 import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
 import { PowerLossDisk } from "../../ec2-node/disk/power-loss.ts";
 import { removeTemporary } from "../../support/machine.ts";
@@ -55,9 +54,8 @@ export async function makeNodeStorage(): Promise<StorageUnderTest> {
 /** Creates the simulator's storage adapter. `wrap` can inject a bug into it. */
 export async function makeCrashingStorage(
   wrap: (storage: CrashingStorage) => CrashingStorage = (storage) => storage,
-  options?: CrashingStorageOptions,
 ): Promise<StorageUnderTest> {
-  let storage = wrap(new CrashingStorage(options));
+  let storage = wrap(new CrashingStorage());
   const replace = (next: CrashingStorage) => {
     storage = wrap(next);
     return storage;
