@@ -17,8 +17,8 @@ const installs = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT }).flatMap(
 );
 
 test("the manual's lines that install tools are found", () => {
-  expect(installs.length).toBeGreaterThanOrEqual(3);
-  expect(installs.map(({ file }) => file)).toContain(join("docs", "start", "first-object.md"));
+  const files = installs.map(({ file }) => file);
+  for (const page of ["first-object.md", "lab.md"]) expect(files).toContain(join("docs", "start", page));
 });
 
 test.for(installs)("$file installs the versions that the repository pins", ({ words }) => {
@@ -26,6 +26,10 @@ test.for(installs)("$file installs the versions that the repository pins", ({ wo
   const names = packages.map((word) => word.replace(/(?<=.)@.*/, ""));
   expect(packages).toEqual(names.map((name) => `${name}@${versions[name]}`));
   expect(words).toContain("--save-exact");
+});
+
+test("the guide to remote calls installs the zod that the repository pins", () => {
+  expect(read("docs/guides/calling-objects.md")).toContain(`npm install --save-exact zod@${versions.zod}\``);
 });
 
 test.for(["README.md", "CONTRIBUTING.md", "docs/start/install.md", "docs/start/platforms.md"])(
