@@ -34,7 +34,7 @@ export async function buildBundle(): Promise<Uint8Array> {
     entry("THIRD-PARTY-LICENSES", licencesOf(modules)),
     entry("raft-lite.mjs", code),
     ...FILES.map(([name, mode]) => entry(name, readFileSync(join(SOURCES, name)), mode)),
-  ];
+  ].sort((a, b) => (a.path < b.path ? -1 : 1));
   // `portable` keeps the operating system out of the gzip header.
   return Buffer.concat([...createSync({ portable: true, gzip: { level: 9 } }, entries)]);
 }
