@@ -1,6 +1,6 @@
 # Installs the package that `npm pack --ignore-scripts=false --pack-destination deploy` writes. See docs/operating/containers.md.
-# The base needs Node, npm and a shell.
-ARG BASE=node:24-slim
+# The base needs Node 26.1 or newer, npm and a shell.
+ARG BASE=node:26-slim
 FROM ${BASE}
 
 COPY raft-lite-*.tgz /tmp/raft-lite.tgz
