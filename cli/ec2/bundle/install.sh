@@ -18,15 +18,11 @@ fail() {
 . /etc/raft-lite/node.env
 patience=${RAFT_PATIENCE_SECONDS:-60}
 
-# Accepts Node 22.12 or newer. In 22.12 SQLite is behind a flag.
+# Accepts Node 24 or newer, because Amazon Linux 2023 has no package of Node 26.
 find_node() {
   local candidate
-  for candidate in /usr/bin/node-24 /usr/bin/node-22 /usr/local/bin/node /usr/bin/node; do
-    if flag=$("$candidate" -e '
-      const [major, minor] = process.versions.node.split(".").map(Number);
-      if (major < 22 || (major === 22 && minor < 12)) process.exit(1);
-      console.log(require("node:module").isBuiltin("node:sqlite") ? "" : "--experimental-sqlite");
-    ' 2>/dev/null); then
+  for candidate in /usr/bin/node-26 /usr/bin/node-24 /usr/local/bin/node /usr/bin/node; do
+    if "$candidate" -e 'process.exit(parseInt(process.versions.node) >= 24 ? 0 : 1)' 2>/dev/null; then
       node=$candidate
       return
     fi
@@ -37,15 +33,15 @@ find_node() {
 install_node() {
   local pause
   for pause in 5 15 0; do
-    if dnf install -y -q nodejs24 || dnf install -y -q nodejs22; then return; fi
+    if dnf install -y -q nodejs24; then return; fi
     sleep "$pause"
   done
-  fail "Node 22.12 or newer was not found, and dnf failed to install it: see above"
+  fail "Node 24 or newer was not found, and dnf failed to install it: see above. If this Amazon Linux is too old to have nodejs24, run raft-lite ec2 replace $RAFT_ID"
 }
 
 choose_node() {
-  find_node || { install_node && find_node; } || fail "the Node that dnf installed is not 22.12 or newer"
-  printf 'NODE=%s\nNODE_FLAG=%s\n' "$node" "$flag" >"$here/runtime.new"
+  find_node || { install_node && find_node; } || fail "the Node that dnf installed is not 24 or newer"
+  printf 'NODE=%s\n' "$node" >"$here/runtime.new"
   mv -T "$here/runtime.new" "$here/runtime"
   version=$("$here/raft-lite" --version) || fail "$here does not run under $node: nothing was changed"
 }

@@ -4,7 +4,6 @@ import { setWarmFlags } from "../../../cli/node/warm-flags.ts";
 
 // Node 26 would print "Error: unrecognized flag" among a node's log lines.
 test.each([
-  ["22.12.0", false],
   ["24.21.0", true],
   ["26.15.1", false],
 ])("Node %s gets the flag that collects young buffers earlier: %s", (node, isSet) => {

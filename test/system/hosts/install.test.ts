@@ -185,6 +185,10 @@ describe.skipIf(reason !== null)("a host", () => {
     const versioned = (name: string) =>
       release(name, (program) => program.replace(/(\bRELEASE = )"[^"]+"/, `$1"${name}"`));
 
+    test("the node runs on the Node 24 that dnf installed", async () => {
+      expect(await host.outputOf(`/proc/${await node.mainPid()}/exe`, "--version")).toMatch(/^v24\./);
+    });
+
     test("an update keeps the previous release, and the host can roll back to it", async () => {
       explain();
       const { raft } = await node.status();

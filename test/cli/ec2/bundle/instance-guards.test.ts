@@ -148,6 +148,45 @@ describe.runIf(CAN_RUN)("the scripts of a release", { tags: "long" }, () => {
     expect(state()).toBe("old new old older data");
   });
 
+  /** Like `updating`, on a machine that has these versions of Node in /usr/bin. Its dnf can install Node 24. */
+  function updatingWith(nodes: Readonly<Record<string, string>>) {
+    const { machine, install, state } = updating();
+    for (const [name, version] of Object.entries({ ...nodes, nodejs24: "24.11.1" })) {
+      const pretend = `Object.defineProperty(process.versions, 'node', { value: '${version}' });`;
+      machine.replace(name, `exec "${process.execPath}" "$1" "${pretend} $2"`);
+    }
+    machine.shell(
+      `rm usr/bin/node; for name in ${Object.keys(nodes).join(" ")}; do mv bin/$name usr/bin; done`,
+    );
+    machine.replace("dnf", '[ "$*" = "install -y -q nodejs24" ] && cp ~/bin/nodejs24 ~/usr/bin/node-24');
+    machine.replace("sleep", "");
+    return { machine, install, state };
+  }
+
+  test.for([
+    [{ "node-26": "26.1.0", "node-24": "24.11.1" }, "node-26"],
+    [{ "node-24": "24.11.1", node: "22.22.3" }, "node-24"],
+    [{ node: "24.0.0" }, "node"],
+    [{ "node-22": "22.22.3", node: "22.22.3" }, "node-24"],
+  ] as const)("with %j, a release runs on %s", ([nodes, chosen]) => {
+    const { machine, install } = updatingWith(nodes);
+    using _ = machine;
+    expect(install().status).toBe(0);
+    expect(machine.shell('. opt/raft-lite/current/runtime; basename "$NODE"')).toBe(chosen);
+  });
+
+  test("the old release is not even restarted if there is only Node 22, and dnf fails", () => {
+    const { machine, install, state } = updatingWith({ "node-22": "22.22.3", node: "22.22.3" });
+    using _ = machine;
+    machine.replace("dnf", "exit 1");
+    machine.replace("systemctl", "echo systemctl was called");
+    expect(install()).toEqual({
+      status: 1,
+      output: expect.stringMatching(/^raft-lite: Node 24 or newer was not found, .* ec2 replace \w+\n$/),
+    });
+    expect(state()).toBe("old new old older data");
+  });
+
   /** Like `updating`, for the first installation on an instance that was told to restore a backup. */
   function restoring() {
     const { machine, install } = updating();

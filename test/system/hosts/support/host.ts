@@ -8,6 +8,7 @@ import type { CommandOutcome } from "../../../cli/ec2/support/ssm-commands.ts";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { NODE } from "../../../support/process/sandbox.ts";
+import { NODE_24, stockNode } from "../../../support/stock-node.ts";
 import { until } from "../../../support/until.ts";
 import type { Cloud } from "./cloud.ts";
 import type { Volume } from "./volume.ts";
@@ -46,7 +47,14 @@ export class Host {
   ): Promise<Host> {
     const place = mkdtempSync(join(sandbox.directory, `${name}-`));
     const unique = place.replaceAll("/", "-").replace(/^-/, "");
-    const words = [join(import.meta.dirname, "enter-host"), unique, place, NODE, cloud.directory];
+    const words = [
+      join(import.meta.dirname, "enter-host"),
+      unique,
+      place,
+      NODE,
+      stockNode(NODE_24),
+      cloud.directory,
+    ];
     const process = networkInterface.spawn(`host ${name}`, words[0]!, words.slice(1));
     sandbox.atEnd(async () => {
       await process.ended();
