@@ -1,5 +1,5 @@
 # Installs the package that `npm pack --ignore-scripts=false --pack-destination deploy` writes. See docs/operating/containers.md.
-# The base needs Node 26.1 or newer, npm and a shell.
+# The base needs Node 26.6 or newer, npm and a shell.
 ARG BASE=node:26-slim
 FROM ${BASE}
 

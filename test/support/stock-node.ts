@@ -8,7 +8,7 @@ export const NODE_20 = "20.20.2";
 /** Runs only the EC2 bundle, because Amazon Linux 2023 packages no newer Node. */
 export const NODE_24 = "24.16.0";
 /** The oldest release that package.json allows. */
-export const OLDEST_NODE = "26.1.0";
+export const OLDEST_NODE = "26.6.0";
 export const NODE_26 = "26.10.0";
 
 export const stockNode = (version: string): string => condaPackage("nodejs", version);

@@ -42,7 +42,7 @@ beforeAll(() => {
     symlinkSync(join(CHECKOUT, "node_modules", name), pathOf(`node_modules/${name}`));
   }
   const changes = readFileSync(join(CHECKOUT, "CHANGELOG.md"), "utf8");
-  const breaking = changes.match(/^### Breaking changes$.*?(?=^#)/gms)?.join("");
+  const breaking = changes.match(/^### Breaking changes$.*?(?=^#{1,3} )/gms)?.join("");
   for (const { changelog, file, from, to } of BREAKS) {
     expect(breaking, file).toContain(changelog);
     edit(file, { [from]: to });

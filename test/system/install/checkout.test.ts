@@ -21,6 +21,6 @@ test("under Node 20, the launcher and npm's scripts say in one line which Node t
   for (const script of ["prepare", "start", "test", "sim"]) {
     const running = user.start(`npm run --silent ${script}`);
     expect(await running.ended(LIMIT_MS)).toMatchObject({ code: 1 });
-    expect(running.lines).toEqual([`raft-lite needs Node 26.1 or newer (found v${NODE_20})`]);
+    expect(running.lines).toEqual([`raft-lite needs Node 26.6 or newer (found v${NODE_20})`]);
   }
 });
