@@ -85,12 +85,15 @@ const bad: fc.Arbitrary<unknown> = fc.oneof(
     { delete: "", recurse: false },
     { put: "", value: "1" },
     { get: "a" },
+    null,
   ),
   anything,
 );
 
+const goodOperations = fc.array(good, { minLength: 1, maxLength: 6 });
+
 const operations: fc.Arbitrary<unknown> = fc.oneof(
-  { weight: 10, arbitrary: fc.array(good, { minLength: 1, maxLength: 6 }) },
+  { weight: 10, arbitrary: goodOperations },
   {
     weight: 15,
     arbitrary: fc
@@ -108,9 +111,11 @@ export const batchBody: fc.Arbitrary<FuzzBody> = fc.oneof(
   {
     weight: 40,
     arbitrary: fc
-      .record({ atomic: fc.boolean(), ops: operations, other: anything }, { requiredKeys: ["ops"] })
+      .record({ atomic: fc.boolean(), ops: operations }, { requiredKeys: ["ops"] })
       .map((json) => ({ json })),
   },
+  // Only a valid atomic batch can get 409, the rarest status.
+  { weight: 8, arbitrary: goodOperations.map((ops) => ({ json: { atomic: true, ops } })) },
   {
     weight: 15,
     arbitrary: fc.tuple(operations, anything).map(([ops, atomic]) => ({ json: { ops, atomic } })),
@@ -120,6 +125,11 @@ export const batchBody: fc.Arbitrary<FuzzBody> = fc.oneof(
     arbitrary: fc
       .tuple(operations, fc.constantFrom("Atomic", "ATOMIC", "cas", "expireIn"), fc.boolean())
       .map(([ops, name, value]) => ({ json: { ops, [name]: value } })),
+  },
+  // An unknown field refuses the whole batch, so it must be rare, or few batches would reach their operations.
+  {
+    weight: 3,
+    arbitrary: fc.tuple(operations, anything).map(([ops, other]) => ({ json: { ops, other } })),
   },
   { weight: 1, arbitrary: many.map((json) => ({ json })) },
 );

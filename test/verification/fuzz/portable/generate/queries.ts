@@ -48,6 +48,8 @@ const timeout: Parameter = {
 const unknown: Parameter = { name: "limit", good: ["1", "%22", "ö", ""], bad: ["x"] };
 const datacenter: Parameter = { name: "dc", good: ["dc1", ""], bad: ["x", "%22", "ö"] };
 const namespace: Parameter = { name: "ns", good: ["default", ""], bad: ["x", "*"] };
+/** Consul's clients send this parameter of reads with writes too. */
+const stale: Parameter = { name: "stale", good: ["", "yes"], bad: [] };
 
 /** A guard parameter with a spelling or on a route that no write accepts. */
 const stray = (name: string): Parameter => ({ name, good: ["0", "1", ""], bad: [] });
@@ -93,8 +95,7 @@ export const PUT: readonly Parameter[] = [
   datacenter,
   stray("CAS"),
   expireIn,
-  // Consul's clients send this parameter of reads with writes too.
-  { name: "stale", good: ["", "yes"], bad: [] },
+  stale,
 ];
 export const DELETE: readonly Parameter[] = [
   cas,
@@ -105,7 +106,7 @@ export const DELETE: readonly Parameter[] = [
   expireIn,
 ];
 export const COMMAND: readonly Parameter[] = [timeout, unknown, stray("cas")];
-export const BATCH: readonly Parameter[] = [...COMMAND, datacenter, expireIn];
+export const BATCH: readonly Parameter[] = [...COMMAND, datacenter, expireIn, stale];
 export const STATUS: readonly Parameter[] = [
   {
     name: "log",
