@@ -115,7 +115,7 @@ describe.concurrent("v1/changes", () => {
     const settings = {
       RAFT_TOKEN: `shop ${token} read:shop/`,
       RAFT_ALLOW_ORIGIN: "https://app.example",
-      RAFT_HOST_NAME: "edge.example",
+      RAFT_HOST_NAME: new URL(ORIGIN).hostname,
     };
     const stage = new Stage({ settings });
     const path = `/g/room/v1/changes?token=${token}`;

@@ -13,7 +13,9 @@ function refuse(stage: Pick<Stage, "intercept" | "calls">, members: string, erro
 }
 
 describe.concurrent("a group that the platform refuses", () => {
-  const logged = vi.spyOn(console, "error");
+  // Vitest clears a spy's calls before each test, also while concurrent tests are running.
+  const logged: string[] = [];
+  vi.spyOn(console, "error").mockImplementation((line) => logged.push(line));
 
   it.each([
     ["overloaded", overloaded("Too many requests queued.")],
@@ -39,7 +41,7 @@ describe.concurrent("a group that the platform refuses", () => {
         expect(stage.takeAsked()).toBe("ABC");
       }
       expect((await stage.ask("/g/room/B/status")).text).toContain(error.message);
-      expect(logged.mock.calls.filter(([line]) => line.includes(error.message))).toHaveLength(1);
+      expect(logged.filter((line) => line.includes(error.message))).toHaveLength(1);
     },
   );
 

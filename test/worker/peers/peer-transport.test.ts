@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from "vitest";
 import type { ExchangeBody } from "../../../shared/node/ports.ts";
 import { packExchange } from "../../../shared/node/wire/wire-packed.ts";
 import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
+import { RELEASE } from "../../../shared/release.ts";
 import { readConfig } from "../../../worker/config/config.ts";
 import { DepthTracker } from "../../../worker/durable-object/request-depth.ts";
 import { Addresses } from "../../../worker/peers/addresses.ts";
@@ -51,6 +52,7 @@ describe("RPCs between Durable Objects", () => {
     const introduction = {
       version: AUTOMATIC_LEVEL,
       level: AUTOMATIC_LEVEL,
+      release: RELEASE,
       clusterId,
       id: "B",
       storeId,
