@@ -1,5 +1,6 @@
 import { DurableObject } from "cloudflare:workers";
 import { runDeterministically } from "../../../shared/programs/deterministic-run.ts";
+import { nextTurn } from "../../../shared/util/next-turn.ts";
 
 /** Shows how the runtime treats code. `/OBJECT/PROBE` runs a probe in a Durable Object, and `/front/PROBE` in the Worker. */
 
@@ -9,11 +10,6 @@ let visits = 0;
 const after = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
 const readClocks = () => [Date.now(), Date.parse(new Date().toISOString()), performance.now()];
-
-async function timerThenIo(): Promise<void> {
-  await after(0);
-  await new Response("x").text();
-}
 
 /**
  * Returns how far the clock advanced during sliced work, and whether a timer that was pending at its start has fired.
@@ -41,7 +37,7 @@ const probes: Record<string, (query: URLSearchParams, env: Env) => unknown> = {
       for (let count = 0; count < 1000; count++) await Promise.resolve();
     }),
   // A fast machine runs `SLICES` slices before the timer is due.
-  io: () => slice(timerThenIo, 100 * SLICES),
+  io: () => slice(() => new Promise<void>(nextTurn), 100 * SLICES),
   burst: () => Promise.all(Array.from({ length: SLICES }, () => after(0))).then(({ length }) => length),
   handler: () => ({ inside: runDeterministically(null, readClocks), after: readClocks() }),
   visits: () => ++visits,
