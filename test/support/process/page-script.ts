@@ -32,7 +32,9 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
 
   const value = seen.page.getByLabel("Value of x");
   const client = createClient({ nodes: [url] });
-  await using lock = await client.lock("x", { holder: "replica-2", ttlMs: 60_000 });
+  // A lock refuses a key that holds data, and its holder refuses to overwrite it.
+  await client.delete("x");
+  await using lock = await createClient({ nodes: [url] }).lock("x", { holder: "replica-2", ttlMs: 60_000 });
   const flags = 2n ** 64n - 3n;
   await client.put("x", "of another", { flags });
   await seen.shows("of another", KEYS);

@@ -75,7 +75,7 @@ function requestBytes({ method, target, headers, body }: SentRequest): Buffer {
   const own = headers.map(([name, value]) => `${name}: ${value}`);
   const names = headers.map(([name]) => name.toLowerCase());
   if (body !== null && !names.includes("content-length")) own.push(`content-length: ${body.length}`);
-  const head = [`${method} ${target} HTTP/1.1`, "host: node.test", ...own];
+  const head = [`${method} ${target} HTTP/1.1`, "host: node", ...own];
   return Buffer.concat([Buffer.from(`${head.join("\r\n")}\r\n\r\n`), body ?? Buffer.alloc(0)]);
 }
 
