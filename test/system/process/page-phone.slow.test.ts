@@ -39,7 +39,7 @@ describe.skipIf(CHROMIUM === null)("the page on a phone", () => {
     const [{ urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
     const client = createClient({ nodes: urls });
     const key = `${LONG}/${LONG}`;
-    await using _lock = await client.lock(key, { holder: LONG, ttlMs: 60_000 });
+    await using _lock = await createClient({ nodes: urls }).lock(key, { holder: LONG, ttlMs: 60_000 });
     const seen = await ClusterPage.open(browser, urls[0]!, PHONE);
     const fits = async (text: string, region?: string) => {
       await seen.shows(text, region);
