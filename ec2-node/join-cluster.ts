@@ -93,7 +93,8 @@ async function untilAdmitted(node: JoiningNode, pause: Pause): Promise<boolean> 
     }
     if (performance.now() > heardAt + JOIN_TIMEOUT_MS) {
       const advice =
-        "check that the addresses are correct, and that the cluster has a leader that can reach this node";
+        "check that the addresses are correct, and that the cluster has a leader that can reach this node. " +
+        "If the other nodes list this one in --peers, start it with --peers instead of --join";
       throw new RaftLiteError(
         "no-cluster",
         `cannot join: no cluster responded for ${JOIN_TIMEOUT_MS / 1000} s; ${advice}`,

@@ -50,6 +50,10 @@ test("a joining node gives up when no cluster has responded for 30 s", async () 
   expect(Math.round(time.now / 1000)).toBe(30);
 });
 
+test("a joining node that is never added is told to use --peers, in case the founders keep a slot for it", async () => {
+  await expect(reported({})).rejects.toThrow("start it with --peers instead of --join");
+});
+
 test("a joining node gives a protected node 5 s to look up its name, and accepts other refusals at once", async () => {
   const refusal = `node A ${IS_PROTECTED}`;
   expect(await reported({ leader: 3, data: 3, vote: 3 }, { refusal })).toEqual([
