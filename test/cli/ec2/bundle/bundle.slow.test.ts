@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { builtinModules } from "node:module";
+import { isBuiltin } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test as plainTest } from "vitest";
@@ -77,9 +77,7 @@ describe("the EC2 bundle's archive", () => {
     const file = join(release, "raft-lite.mjs");
     const source = readFileSync(file, "utf8");
     const specifiers = importsOf(file, source).map(({ specifier }) => specifier);
-    expect(specifiers.filter((name) => !builtinModules.includes(name?.replace(/^node:/, "") ?? ""))).toEqual(
-      [],
-    );
+    expect(specifiers.filter((name) => !isBuiltin(name ?? ""))).toEqual([]);
     expect(source).not.toMatch(/@aws-sdk|@smithy/);
   });
 
