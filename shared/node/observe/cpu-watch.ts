@@ -15,17 +15,22 @@ interface CpuWatchContext {
 /** Long enough to ignore a garbage collection or a short burst. */
 const PERIOD_MS = 5000;
 const MAX_BUSY_SHARE = 0.9;
+/** A CPU limit pauses writes no more than the rest of the work, so it cannot explain a larger share of the busy time. */
+const MAX_DISK_SHARE = 0.5;
 const LOG_INTERVAL_MS = 60_000;
 /** The next stall may be longer than the longest so far. */
 const STALL_MARGIN = 1.5;
 /** Keeps a follower's election timeout within four times its setting, because that timeout is three announced intervals. */
 const MAX_SLOWED_TIMEOUTS = 4 / 3;
 
-/** Notices that the node has too much work or too little CPU time. Does nothing if the host has no `Clock.busyMs`. */
+/**
+ * Notices that the event loop is hardly ever idle, and tells whether it lacks CPU time or waits for the disk. Does nothing if
+ * the host has no `Clock.busyMs`.
+ */
 export class CpuWatch {
   readonly #context: CpuWatchContext;
-  /** When the current period began, and the busy time by then. */
-  #period: { readonly at: number; readonly busyMs: number } | null = null;
+  /** When the current period began, and the busy time and the wait for the disk by then. */
+  #period: { readonly at: number; readonly busyMs: number; readonly diskWaitMs: number } | null = null;
   /** The warning about the previous period. */
   #problem: string | null = null;
   #loggedAt = Number.NEGATIVE_INFINITY;
@@ -69,19 +74,29 @@ export class CpuWatch {
   #endPeriodIfDue(now: number, busyMs: number): void {
     const period = this.#period;
     if (period !== null && now < period.at + PERIOD_MS) return;
-    const { options, reporter } = this.#context;
-    this.#period = { at: now, busyMs };
+    const { options, clock, reporter } = this.#context;
+    const diskWaitMs = clock.diskWaitMs?.() ?? 0;
+    this.#period = { at: now, busyMs, diskWaitMs };
     this.#previousStallMs = this.#stallMs;
     this.#stallMs = 0;
     this.#problem = null;
     if (period === null) return;
-    const share = Math.min(1, (busyMs - period.busyMs) / (now - period.at));
-    if (share < MAX_BUSY_SHARE) return;
+    const periodMs = now - period.at;
+    const spentMs = busyMs - period.busyMs;
+    if (spentMs / periodMs < MAX_BUSY_SHARE) return;
+    const waitedMs = diskWaitMs - period.diskWaitMs;
     this.#problem =
-      `node ${options.id} is short of CPU time: its event loop was busy for ${Math.floor(100 * share)}% of the last ` +
-      `${Math.round((now - period.at) / 1000)} s; reduce the load, or give the node more CPU`;
+      waitedMs > MAX_DISK_SHARE * spentMs
+        ? `the disk of node ${options.id} is slow: writes blocked its event loop for ${shareOf(waitedMs, periodMs)}; ` +
+          "reduce the load, or use a faster disk"
+        : `node ${options.id} is short of CPU time: its event loop was busy for ${shareOf(spentMs, periodMs)}; ` +
+          "reduce the load, or give the node more CPU";
     if (now < this.#loggedAt + LOG_INTERVAL_MS) return;
     this.#loggedAt = now;
     reporter.report({ type: "notice", message: `Warning: ${this.#problem}` });
   }
+}
+
+function shareOf(ms: number, periodMs: number): string {
+  return `${Math.floor(100 * Math.min(1, ms / periodMs))}% of the last ${Math.round(periodMs / 1000)} s`;
 }

@@ -39,6 +39,25 @@ test("a node whose event loop is hardly ever idle says so in its log and its hea
   expect(busy.node.health()).toEqual({ healthy: true });
 });
 
+test("a node whose busy time is mostly a wait for its disk names the disk, until the CPU is the cause", async () => {
+  const world = await cluster();
+  const busy = world.followers[0]!;
+  const work = async (diskWaitMs: number) => {
+    for (let count = 0; count < 110; count++) {
+      busy.diskWaitMs += diskWaitMs;
+      await stall(world, busy, 100);
+    }
+  };
+  await work(80);
+  const warning = expect.stringMatching(
+    /the disk of node . is slow: writes blocked its event loop for 7\d% of the last 5 s; reduce the load, or use a faster disk$/,
+  );
+  expect(busy.node.health()).toEqual({ healthy: true, warning });
+  expect(notices(busy)).toEqual([warning]);
+  await work(40);
+  expect(busy.node.health()).toEqual({ healthy: true, warning: expect.stringContaining("more CPU") });
+});
+
 test("a node that is busy for half of the time gives no warning", async () => {
   const world = await cluster(["A"]);
   for (let count = 0; count < 60; count++, await world.run(100)) await stall(world, world.leader, 100);
