@@ -1,13 +1,12 @@
-import { globSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { createCa } from "../../../cli/certs/issue.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { writeSet } from "../../ec2-node/tls/support.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { HAS_ONE_COPY, pack, run } from "./project.ts";
-
-const BUN = "bun@1.5.0";
+import { BUN, installWith } from "./other-runtimes.ts";
+import { HAS_ONE_COPY } from "./project.ts";
 
 const OVER_TLS = `
 import { createClient } from "raft-lite/client/node";
@@ -26,14 +25,10 @@ console.log(await createClient({ nodes: [NODE_URL], timeoutMs: 1_000 }).get("cou
 
 test("under Bun, a program locks, writes and watches, and the Node entry takes `ca`", async ({ sandbox }) => {
   const project = sandbox.folder("hello");
-  // Bun's install script only moves the binary, and may download it from another place than npm's.
-  const flags = ["--prefix", project, "--no-audit", "--prefer-offline", "--ignore-scripts"];
-  run("npm", ["install", ...flags, pack(project), BUN], project);
-  const bun = globSync(join(project, "node_modules/@oven/*/bin/bun"))[0]!;
+  const bun = installWith(BUN, sandbox, project);
   const printed = async (program: string, variables: NodeJS.ProcessEnv = {}) => {
     writeFileSync(join(project, "app.mjs"), program);
-    const env = { DO_NOT_TRACK: "1", HOME: project, PATH: process.env.PATH, ...variables };
-    const app = sandbox.run("app", bun, ["--no-install", "app.mjs"], { cwd: project, env });
+    const app = bun("app", ["app.mjs"], variables);
     expect(await app.ended()).toEqual({ code: 0, signal: null });
     return app.lines;
   };
