@@ -1,17 +1,28 @@
 import type { Entry } from "../../shared/client/calls/entry.ts";
-import { listCall } from "../../shared/client/calls/reads.ts";
 import type { Caller, ClientCall } from "../../shared/client/transport/perform.ts";
 import { perform } from "../../shared/client/transport/perform.ts";
 import { plural } from "../../shared/text/plural.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { print, tell } from "../support/terminal/output.ts";
 import { guardOf, isMarked } from "./client-keys.ts";
-import { exportLines, sizeWarning } from "./export-file.ts";
+import { exportLines } from "./export-file.ts";
+import type { HeldKey } from "./key-spool.ts";
+import { KeySpool } from "./key-spool.ts";
+import { listSnapshot } from "./list-snapshot.ts";
 import { Output } from "./output.ts";
 import { checkSlashPrefix } from "./slash-prefix.ts";
 import { storedEntries } from "./stored-keys.ts";
 
 const MAX_NAMED_KEYS = 5;
+
+/** What became of the keys that sessions hold. */
+interface Judged {
+  readonly removed: number;
+  /** The keys whose session the token cannot see. */
+  readonly unknown: { readonly count: number; readonly firstKeys: readonly string[] };
+}
+
+const NONE_HELD: Judged = { removed: 0, unknown: { count: 0, firstKeys: [] } };
 
 /** Reads the `Behavior` of each session that the token may see, by the session's id. */
 const BEHAVIORS_CALL: ClientCall<ReadonlyMap<unknown, unknown>> = {
@@ -26,19 +37,53 @@ const BEHAVIORS_CALL: ClientCall<ReadonlyMap<unknown, unknown>> = {
   },
 };
 
-/** `kv export` of a running cluster. It omits locks and the keys that end with their session, which an import would make permanent. */
-export async function exportKeys(caller: Caller, prefix: string): Promise<void> {
-  const { rows } = await perform(caller, { ...listCall(prefix), isLong: true });
-  checkSlashPrefix(prefix, rows.length);
-  const held = rows.filter((row) => row.session !== null && !isMarked(row));
-  const { released, unknown } = await judgeHeldKeys(caller, held);
-  const kept = new Set([...released, ...unknown]);
-  const entries = rows.filter((row) => row.session === null || kept.has(row));
-  reportOmitted(rows.length - entries.length);
-  reportUnknown(unknown);
-  const warning = sizeWarning(entries);
-  if (warning !== null) tell(warning);
-  await new Output().writeLines(exportLines(entries));
+/**
+ * `kv export` of a running cluster. It omits locks and the keys that end with their session, which an import would make
+ * permanent. It prints only after all reads, so that a failed read prints nothing, and a slow reader holds up no node.
+ */
+export function exportKeys(caller: Caller, prefix: string): Promise<void> {
+  return KeySpool.use(async (spool) => {
+    let marked = 0;
+    let held = 0;
+    await listSnapshot(caller, prefix, {
+      onStart() {
+        spool.clear();
+        [marked, held] = [0, 0];
+      },
+      onEntry(entry) {
+        const { key, value, exactFlags: flags, session, createIndex } = entry;
+        const put = { key, value, flags, expiresAt: entry.expiresAt?.getTime() };
+        if (session === null) spool.add(put);
+        else if (isMarked(entry)) marked++;
+        else {
+          spool.add(put, { session, createIndex });
+          held++;
+        }
+      },
+    });
+    checkSlashPrefix(prefix, spool.added + marked);
+    const { removed, unknown } = held === 0 ? NONE_HELD : await removeTemporaryKeys(caller, spool);
+    reportOmitted(marked + removed);
+    reportUnknown(unknown);
+    await new Output().writeLines(exportLines(spool.keys()));
+  });
+}
+
+/** Removes the keys that end with their session. */
+async function removeTemporaryKeys(caller: Caller, spool: KeySpool): Promise<Judged> {
+  const behaviors = await perform(caller, BEHAVIORS_CALL);
+  let removed = 0;
+  let count = 0;
+  const firstKeys: string[] = [];
+  for (const held of spool.heldPages()) {
+    const { released, unknown } = await judgeHeldKeys(caller, held, behaviors);
+    const kept = new Set([...released, ...unknown]);
+    spool.remove(held.filter((one) => !kept.has(one)).map(({ key }) => key));
+    removed += held.length - kept.size;
+    count += unknown.length;
+    firstKeys.push(...unknown.slice(0, MAX_NAMED_KEYS - firstKeys.length).map(({ key }) => key));
+  }
+  return { removed, unknown: { count, firstKeys } };
 }
 
 export function reportOmitted(count: number): void {
@@ -49,12 +94,12 @@ export function reportOmitted(count: number): void {
   );
 }
 
-function reportUnknown(entries: readonly Entry[]): void {
-  if (entries.length === 0) return;
-  const names = entries.slice(0, MAX_NAMED_KEYS).map(({ key }) => JSON.stringify(key));
-  if (entries.length > MAX_NAMED_KEYS) names.push("…");
+function reportUnknown({ count, firstKeys }: Judged["unknown"]): void {
+  if (count === 0) return;
+  const names = firstKeys.map((key) => JSON.stringify(key));
+  if (count > names.length) names.push("…");
   tell(
-    `${plural(entries.length, "key")} kept whose session this token cannot see (${names.join(", ")}). ` +
+    `${plural(count, "key")} kept whose session this token cannot see (${names.join(", ")}). ` +
       "An import makes such keys permanent; to omit those that their session deletes, use a token that may read all keys",
   );
 }
@@ -62,17 +107,16 @@ function reportUnknown(entries: readonly Entry[]): void {
 /** Returns the keys that outlive their session, and those whose session the token cannot see. The rest end with their session. */
 async function judgeHeldKeys(
   caller: Caller,
-  held: readonly Entry[],
-): Promise<{ readonly released: Entry[]; readonly unknown: Entry[] }> {
-  if (held.length === 0) return { released: [], unknown: [] };
-  const behaviors = await perform(caller, BEHAVIORS_CALL);
+  held: readonly HeldKey[],
+  behaviors: ReadonlyMap<unknown, unknown>,
+): Promise<{ readonly released: HeldKey[]; readonly unknown: HeldKey[] }> {
   const released = held.filter(({ session }) => behaviors.get(session) === "release");
   const unlisted = held.filter(({ session }) => !behaviors.has(session));
   // A session may also be unlisted because it has ended since the keys were read. Its keys then show what it did.
   const names = unlisted.flatMap(({ key }) => [key, guardOf(key) ?? []].flat());
   const now = new Map<string | null, Entry>();
   for await (const entry of storedEntries(caller, names)) now.set(entry.key, entry);
-  const unknown: Entry[] = [];
+  const unknown: HeldKey[] = [];
   for (const entry of unlisted) {
     const current = now.get(entry.key);
     const isLock = now.get(guardOf(entry.key))?.session === entry.session;

@@ -15,24 +15,29 @@ export function inputName(file: string): string {
 
 /** Reads a file, or standard input for `-`. Returns null if the input exceeds `maxBytes`. */
 export async function readInput(file: string, maxBytes: number): Promise<Uint8Array<ArrayBuffer> | null> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of inputParts(file)) {
+    size += chunk.length;
+    if (size > maxBytes) return null;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+/** Yields the bytes of a file, or of standard input for `-`. */
+export async function* inputParts(file: string): AsyncGenerator<Buffer, void> {
   if (file === "") throw usageError("the file name is empty");
   if (file === "-" && isatty(0))
     throw usageError("standard input is a terminal; pipe in the data or specify a file");
-  const chunks: Buffer[] = [];
-  let size = 0;
   try {
-    for await (const chunk of file === "-" || file === "/dev/stdin" ? stdin() : createReadStream(file)) {
-      size += chunk.length;
-      if (size > maxBytes) return null;
-      chunks.push(chunk);
-    }
+    yield* file === "-" || file === "/dev/stdin" ? stdin() : createReadStream(file);
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const advice = code === "ENOENT" && file.startsWith("@") ? "; write the file's name without @" : "";
     const reason = (REASONS.get(code) ?? message) + advice;
     throw new RaftLiteError("file-unreadable", `cannot read ${inputName(file)}: ${reason}`, { cause });
   }
-  return Buffer.concat(chunks);
 }
 
 /**

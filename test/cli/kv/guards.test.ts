@@ -275,6 +275,14 @@ describe("`kv import`", () => {
     expect(await stored()).toEqual({ ...STORED, "app/a": "new", "app/c": "new" });
   });
 
+  test("the last entry of a key wins, also batches later, and each entry counts", async () => {
+    const first = { ...row("a\0b", "first"), flags: 7, expiresAt: Date.now() - 60_000 };
+    const rows = [first, row("a\0c", ""), row("large", "x".repeat(200_000)), row("a\0b", "last")];
+    expect(await importRows(rows)).toEqual(said(0, "4 keys imported\n"));
+    expect(await stored()).toMatchObject({ "a\0b": "last", "a\0c": "" });
+    expect((await client.get("a\0b"))?.exactFlags).toBe(0n);
+  });
+
   test("it does not write a key that would stay the same", async () => {
     const index = await indexOf("app");
     expect((await importRows([row("app", STORED.app), row("fresh"), row("other")])).code).toBe(0);

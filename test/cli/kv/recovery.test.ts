@@ -26,8 +26,11 @@ test.each([
       results: ops.map(({ put }) => ({ ok: put === "free", ModifyIndex: 5 })),
     });
   });
-  const puts = keys.map((key) => ({ key, value: new Uint8Array(1), flags: 0n, ...expiry }));
-  expect(await importKeys(caller, puts, () => undefined, true)).toEqual({ expired: 0, existing: 1 });
+  const puts = keys.map((key) => ({ key, value: new Uint8Array(1), flags: 0n, times: 1, ...expiry }));
+  expect(await importKeys(caller, puts, puts.length, () => undefined, true)).toEqual({
+    expired: 0,
+    existing: 1,
+  });
   expect(guards).toEqual(keys.map(() => 0));
 });
 
@@ -39,8 +42,13 @@ test("an import writes log entries of at most 100 kB", async () => {
     counts.push(ops.length);
     return Response.json({ ok: true, results: ops.map(() => ({ ok: true, ModifyIndex: 5 })) });
   });
-  const puts = [...Array(20).keys()].map((at) => ({ key: `${at}`, value: new Uint8Array(1e4), flags: 0n }));
-  await importKeys(caller, puts, () => undefined);
+  const puts = [...Array(20).keys()].map((at) => ({
+    key: `${at}`,
+    value: new Uint8Array(1e4),
+    flags: 0n,
+    times: 1,
+  }));
+  await importKeys(caller, puts, puts.length, () => undefined);
   expect(counts).toEqual([9, 9, 2]);
 });
 

@@ -1,0 +1,92 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { Parts } from "../backup/backup-bytes.ts";
+import type { ImportedKey } from "./calls.ts";
+import { ETCD_ADVICE, FORM, readRow } from "./import-row.ts";
+import { BadEncoding, importText } from "./import-text.ts";
+import { JsonRows, NotAnArray } from "./json-rows.ts";
+import { isSpoolError } from "./key-spool.ts";
+
+/** The parser's errors have no position. So it gets one field or line at a time, and an error belongs to the last piece. */
+const PIECES = /[^,\n]*(?:,?\n|,|$)/g;
+/** Follows each line, where blanks mean nothing, because the parser reads a little ahead before it rejects a word or a string. */
+const READ_AHEAD = " ".repeat(16);
+
+/** Reads an export file, and passes on each entry. Throws `bad-import`, which names the place of the first error. */
+export async function readExport(
+  name: string,
+  parts: Parts,
+  onKey: (key: ImportedKey) => void,
+): Promise<void> {
+  const reader = new ExportReader(onKey);
+  try {
+    for await (const text of importText(parts)) reader.write(text);
+    reader.end();
+  } catch (cause) {
+    if (cause instanceof RaftLiteError || isSpoolError(cause)) throw cause;
+    const message = `nothing was imported from ${name}: ${reader.explain(cause as Error)}`;
+    throw new RaftLiteError("bad-import", message, { cause });
+  }
+}
+
+/** Parses the text of an export, and keeps track of the place for error messages. */
+class ExportReader {
+  readonly #rows: JsonRows;
+  #line = 1;
+  #lastKey: string | undefined;
+  /** The last character so far that is not blank. */
+  #lastCharacter: string | undefined;
+  #isAtEnd = false;
+
+  constructor(onKey: (key: ImportedKey) => void) {
+    let count = 0;
+    this.#rows = new JsonRows({
+      onRow: (row) => onKey(readRow(row, count++)),
+      onField: (name, value) => {
+        if (typeof value === "string" && name.toLowerCase() === "key") this.#lastKey = value;
+      },
+      onOuterName: (name) => {
+        if (name === "kvs") throw new Error(ETCD_ADVICE);
+      },
+    });
+  }
+
+  write(text: string): void {
+    this.#lastCharacter = text.trimEnd().at(-1) ?? this.#lastCharacter;
+    for (const piece of text.match(PIECES) ?? []) {
+      const endsLine = piece.endsWith("\n");
+      this.#rows.write(endsLine ? piece + READ_AHEAD : piece);
+      if (endsLine) this.#line++;
+    }
+  }
+
+  end(): void {
+    if (this.#lastCharacter === undefined) throw new Error("it is empty");
+    this.#isAtEnd = true;
+    this.#rows.end();
+  }
+
+  /** Reads to the end of the field, which may be the key to name. */
+  #finishField(text: string): void {
+    try {
+      this.#rows.write(text.split(/[,\n]/, 1)[0]!);
+    } catch {
+      // The first error is the one to report.
+    }
+  }
+
+  explain(error: Error): string {
+    if (error instanceof BadEncoding) this.#finishField(error.rest);
+    const key =
+      this.#lastKey === undefined ? "" : `, at or after key ${JSON.stringify(this.#lastKey.slice(0, 600))}`;
+    const place = `on line ${this.#line}${key}`;
+    if (error instanceof NotAnArray) return `it is not an array; ${FORM}`;
+    if (error instanceof RangeError) return `${error.message} ${place}`;
+    if (error instanceof BadEncoding) {
+      const advice = error.message === "UTF-8" ? "; the file may be Windows-1252, so save it as UTF-8" : "";
+      return `invalid ${error.message} ${place}${advice}`;
+    }
+    if (!(error instanceof SyntaxError)) return error.message;
+    if (this.#isAtEnd && this.#lastCharacter !== "]") return `it is truncated ${place}`;
+    return `invalid JSON ${place} (${error.message}); ${FORM}`;
+  }
+}
