@@ -6,10 +6,11 @@ import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { print, tell } from "../support/terminal/output.ts";
 import { guardOf, isMarked } from "./client-keys.ts";
 import { exportLines } from "./export-file.ts";
-import type { HeldKey } from "./key-spool.ts";
-import { KeySpool } from "./key-spool.ts";
+import type { HeldKey } from "./export-spool.ts";
+import { ExportSpool } from "./export-spool.ts";
 import { listSnapshot } from "./list-snapshot.ts";
 import { Output } from "./output.ts";
+import { withScratchDatabase } from "./scratch-database.ts";
 import { checkSlashPrefix } from "./slash-prefix.ts";
 import { storedEntries } from "./stored-keys.ts";
 
@@ -42,35 +43,32 @@ const BEHAVIORS_CALL: ClientCall<ReadonlyMap<unknown, unknown>> = {
  * permanent. It prints only after all reads, so that a failed read prints nothing, and a slow reader holds up no node.
  */
 export function exportKeys(caller: Caller, prefix: string): Promise<void> {
-  return KeySpool.use(async (spool) => {
-    let marked = 0;
-    let held = 0;
+  return withScratchDatabase(async (scratch) => {
+    const spool = new ExportSpool(scratch);
+    let [listed, marked, held] = [0, 0, 0];
     await listSnapshot(caller, prefix, {
       onStart() {
         spool.clear();
-        [marked, held] = [0, 0];
+        [listed, marked, held] = [0, 0, 0];
       },
-      onEntry(entry) {
-        const { key, value, exactFlags: flags, session, createIndex } = entry;
-        const put = { key, value, flags, expiresAt: entry.expiresAt?.getTime() };
-        if (session === null) spool.add(put);
-        else if (isMarked(entry)) marked++;
-        else {
-          spool.add(put, { session, createIndex });
-          held++;
-        }
+      onEntries(entries) {
+        const unmarked = entries.filter((entry) => entry.session === null || !isMarked(entry));
+        spool.add(unmarked);
+        listed += entries.length;
+        marked += entries.length - unmarked.length;
+        held += unmarked.filter(({ session }) => session !== null).length;
       },
     });
-    checkSlashPrefix(prefix, spool.added + marked);
+    checkSlashPrefix(prefix, listed);
     const { removed, unknown } = held === 0 ? NONE_HELD : await removeTemporaryKeys(caller, spool);
     reportOmitted(marked + removed);
     reportUnknown(unknown);
-    await new Output().writeLines(exportLines(spool.keys()));
+    await new Output().writeLines(exportLines(spool.texts()));
   });
 }
 
 /** Removes the keys that end with their session. */
-async function removeTemporaryKeys(caller: Caller, spool: KeySpool): Promise<Judged> {
+async function removeTemporaryKeys(caller: Caller, spool: ExportSpool): Promise<Judged> {
   const behaviors = await perform(caller, BEHAVIORS_CALL);
   let removed = 0;
   let count = 0;
@@ -78,7 +76,7 @@ async function removeTemporaryKeys(caller: Caller, spool: KeySpool): Promise<Jud
   for (const held of spool.heldPages()) {
     const { released, unknown } = await judgeHeldKeys(caller, held, behaviors);
     const kept = new Set([...released, ...unknown]);
-    spool.remove(held.filter((one) => !kept.has(one)).map(({ key }) => key));
+    spool.remove(held.filter((one) => !kept.has(one)));
     removed += held.length - kept.size;
     count += unknown.length;
     firstKeys.push(...unknown.slice(0, MAX_NAMED_KEYS - firstKeys.length).map(({ key }) => key));

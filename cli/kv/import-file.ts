@@ -3,9 +3,12 @@ import type { Parts } from "../backup/backup-bytes.ts";
 import type { ImportedKey } from "./calls.ts";
 import { ETCD_ADVICE, FORM, readRow } from "./import-row.ts";
 import { BadEncoding, importText } from "./import-text.ts";
-import { JsonRows, NotAnArray } from "./json-rows.ts";
-import { isSpoolError } from "./key-spool.ts";
+import type { Row } from "./json-rows.ts";
+import { JsonRows, NotAnArray, wholeRows } from "./json-rows.ts";
+import { isScratchError } from "./scratch-database.ts";
 
+/** A valid file of up to this many characters goes to `JSON.parse`. The streaming parser would slow its import by a quarter. */
+const SHORT_LENGTH = 2 * 1024 * 1024;
 /** The parser's errors have no position. So it gets one field or line at a time, and an error belongs to the last piece. */
 const PIECES = /[^,\n]*(?:,?\n|,|$)/g;
 /** Follows each line, where blanks mean nothing, because the parser reads a little ahead before it rejects a word or a string. */
@@ -16,16 +19,48 @@ export async function readExport(
   name: string,
   parts: Parts,
   onKey: (key: ImportedKey) => void,
+  shortLength: number = SHORT_LENGTH,
 ): Promise<void> {
-  const reader = new ExportReader(onKey);
+  let count = 0;
+  const onRow = (row: Row): void => onKey(readRow(row, count++));
+  const reader = new ExportReader(onRow);
   try {
-    for await (const text of importText(parts)) reader.write(text);
+    const text = await keepIfShort(importText(parts), shortLength, reader);
+    const rows = text === null ? null : wholeRows(text);
+    if (rows !== null) return rows.forEach(onRow);
+    reader.write(text ?? "");
     reader.end();
   } catch (cause) {
-    if (cause instanceof RaftLiteError || isSpoolError(cause)) throw cause;
+    if (cause instanceof RaftLiteError || isScratchError(cause)) throw cause;
     const message = `nothing was imported from ${name}: ${reader.explain(cause as Error)}`;
     throw new RaftLiteError("bad-import", message, { cause });
   }
+}
+
+/** Returns the whole text if it is short. Otherwise, or if it breaks off, the reader gets it. */
+async function keepIfShort(
+  texts: AsyncIterable<string>,
+  shortLength: number,
+  reader: ExportReader,
+): Promise<string | null> {
+  let kept = "";
+  let length = 0;
+  const passOn = (): void => {
+    const text = kept;
+    kept = "";
+    reader.write(text);
+  };
+  try {
+    for await (const text of texts) {
+      kept += text;
+      length += text.length;
+      if (length > shortLength) passOn();
+    }
+  } catch (error) {
+    passOn();
+    throw error;
+  }
+  return length > shortLength ? null : kept;
 }
 
 /** Parses the text of an export, and keeps track of the place for error messages. */
@@ -37,10 +72,9 @@ class ExportReader {
   #lastCharacter: string | undefined;
   #isAtEnd = false;
 
-  constructor(onKey: (key: ImportedKey) => void) {
-    let count = 0;
+  constructor(onRow: (row: Row) => void) {
     this.#rows = new JsonRows({
-      onRow: (row) => onKey(readRow(row, count++)),
+      onRow,
       onField: (name, value) => {
         if (typeof value === "string" && name.toLowerCase() === "key") this.#lastKey = value;
       },

@@ -1,6 +1,7 @@
 import { getManyValues, none } from "stream-chain/defs.js";
 import type { Token } from "stream-json/core/parser.js";
 import { jsonParser } from "stream-json/core/parser.js";
+import { fieldsOf } from "../../shared/util/json.ts";
 
 /** The most characters that one row may hold. The largest value has 1.4 million in base64. */
 const MAX_ROW_LENGTH = 8_000_000;
@@ -25,9 +26,9 @@ export interface RowListener {
   /** Gets each element of the array. An element that is not an object has no fields. */
   onRow(row: Row): void;
   /** Gets each field of a row as soon as it is parsed. */
-  onField?(name: string, value: unknown): void;
+  onField(name: string, value: unknown): void;
   /** Gets each field name of a document that is an object instead of an array. */
-  onOuterName?(name: string): void;
+  onOuterName(name: string): void;
 }
 
 /** The document is not an array. */
@@ -84,7 +85,7 @@ export class JsonRows {
         if (--this.#depth > 0 || !this.#isArray) this.#endValue(NESTED, 0);
         break;
       case "keyValue":
-        if (this.#depth === 1) this.#listener.onOuterName?.(token.value);
+        if (this.#depth === 1) this.#listener.onOuterName(token.value);
         else if (this.#depth === 2 && this.#isArray) this.#name = token.value;
         break;
       case "numberValue":
@@ -113,9 +114,21 @@ export class JsonRows {
       this.#rowLength += this.#name.length + length + FIELD_LENGTH;
       if (this.#rowLength > MAX_ROW_LENGTH) throw tooLarge();
       this.#row.set(this.#name, value);
-      this.#listener.onField?.(this.#name, value);
+      this.#listener.onField(this.#name, value);
       this.#name = null;
     }
+  }
+}
+
+/** Returns the rows that `JsonRows` would pass on for a whole document, or null if it is not a JSON array. */
+export function wholeRows(text: string): Row[] | null {
+  const keepDigits = (_: string, value: unknown, context?: { readonly source?: string }): unknown =>
+    typeof value === "number" ? new NumberText(context!.source!) : value;
+  try {
+    const rows: unknown = JSON.parse(text, keepDigits);
+    return Array.isArray(rows) ? rows.map((row) => new Map(Object.entries(fieldsOf(row)))) : null;
+  } catch {
+    return null;
   }
 }
 

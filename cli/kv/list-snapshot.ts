@@ -1,19 +1,27 @@
 import type { Entry } from "../../shared/client/calls/entry.ts";
-import { readEntries } from "../../shared/client/calls/entry.ts";
 import { listCall } from "../../shared/client/calls/reads.ts";
 import type { Reply, ReplyHead } from "../../shared/client/transport/exchange.ts";
 import type { Caller } from "../../shared/client/transport/perform.ts";
 import { perform } from "../../shared/client/transport/perform.ts";
-import type { Row } from "./json-rows.ts";
-import { JsonRows, NumberText } from "./json-rows.ts";
-import { isSpoolError } from "./key-spool.ts";
 
-const EMPTY_LIST = Buffer.from("[]");
+/**
+ * The seam between two rows of a node's list. Rows are flat, and no string can hold this text, because quotes are escaped
+ * there. Cutting here leaves the parsing to `JSON.parse`, which is several times faster than a streaming parser.
+ */
+const SEAM = '},{"Key":';
+const [OPEN, CLOSE] = [Buffer.from("["), Buffer.from("]")];
 
 export interface ListListener {
   /** A response begins. The entries of any earlier one are void. */
   onStart(): void;
-  onEntry(entry: Entry): void;
+  onEntries(entries: readonly Entry[]): void;
+}
+
+/** The state of one response, which its headers identify. */
+interface ArrivingList {
+  readonly headers: ReplyHead["headers"];
+  /** The start of a JSON array of the rows that have not been passed on; null after a malformed row. */
+  rest: Buffer<ArrayBuffer> | null;
 }
 
 /**
@@ -23,15 +31,27 @@ export interface ListListener {
 export async function listSnapshot(caller: Caller, prefix: string, listener: ListListener): Promise<void> {
   const call = listCall(prefix);
   const failed = new AbortController();
-  let list: ArrivingList | undefined;
+  let current: ArrivingList | undefined;
   const listOf = ({ headers }: ReplyHead): ArrivingList => {
-    if (list?.headers !== headers) list = new ArrivingList(headers, listener);
-    return list;
+    if (current?.headers === headers) return current;
+    listener.onStart();
+    current = { headers, rest: Buffer.alloc(0) };
+    return current;
+  };
+  const take = (part: Uint8Array, { status, headers }: ReplyHead, list: ArrivingList): void => {
+    if (list.rest === null) return;
+    const bytes = Buffer.concat([list.rest, part]);
+    const end = bytes.lastIndexOf(SEAM) + 1;
+    list.rest = bytes;
+    if (end === 0) return;
+    const answer = call.read({ status, headers, body: Buffer.concat([bytes.subarray(0, end), CLOSE]) });
+    list.rest = answer && Buffer.concat([OPEN, bytes.subarray(end + 1)]);
+    if (answer !== null) listener.onEntries(answer.value.rows);
   };
   const onPart = (part: Uint8Array, head: ReplyHead): boolean => {
     if (head.status !== 200) return false;
     try {
-      listOf(head).write(part);
+      take(part, head, listOf(head));
     } catch (error) {
       // The transport would take the error for a lost connection, and try again.
       failed.abort(error);
@@ -39,58 +59,11 @@ export async function listSnapshot(caller: Caller, prefix: string, listener: Lis
     return true;
   };
   const read = (reply: Reply) => {
-    // A 404 starts a list too, so that it voids an earlier response.
-    const isWhole = listOf(reply).end();
-    if (reply.status !== 200) return call.read(reply);
-    return isWhole ? call.read({ ...reply, body: EMPTY_LIST }) : null;
+    const { rest } = listOf(reply);
+    return rest && call.read({ ...reply, body: rest });
   };
-  await perform(caller, { ...call, message: { ...call.message, onPart }, read, isLong: true }, failed.signal);
+  const message = { ...call.message, onPart };
+  const { rows } = await perform(caller, { ...call, message, read, isLong: true }, failed.signal);
   failed.signal.throwIfAborted();
-}
-
-/** The body of one response. Its methods throw only the errors of a spool. */
-class ArrivingList {
-  /** Identifies the response. */
-  readonly headers: ReplyHead["headers"];
-  readonly #decoder = new TextDecoder();
-  readonly #rows: JsonRows;
-  #isValid = true;
-
-  constructor(headers: ReplyHead["headers"], listener: ListListener) {
-    this.headers = headers;
-    this.#rows = new JsonRows({ onRow: (row) => listener.onEntry(entryOf(row)) });
-    listener.onStart();
-  }
-
-  write(part: Uint8Array): void {
-    this.#parse(() => this.#rows.write(this.#decoder.decode(part, { stream: true })));
-  }
-
-  /** Returns whether the body was a whole list. */
-  end(): boolean {
-    this.#parse(() => this.#rows.end());
-    return this.#isValid;
-  }
-
-  #parse(step: () => void): void {
-    try {
-      if (this.#isValid) step();
-    } catch (error) {
-      this.#isValid = false;
-      if (isSpoolError(error)) throw error;
-    }
-  }
-}
-
-function entryOf(row: Row): Entry {
-  const fields: Record<string, unknown> = {};
-  for (const [name, value] of row) fields[name] = value instanceof NumberText ? numberOf(value) : value;
-  const entry = readEntries([fields])?.[0];
-  if (entry === undefined) throw new Error("malformed row");
-  return entry;
-}
-
-/** As in `parseRows`, a number that may be above 2^53-1 stays text. */
-function numberOf({ digits }: NumberText): number | string {
-  return Number.isSafeInteger(Number(digits)) ? Number(digits) : digits;
+  listener.onEntries(rows);
 }

@@ -1,7 +1,7 @@
 import { Command } from "commander";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { exportKeys } from "../../../cli/kv/export.ts";
-import { KeySpool } from "../../../cli/kv/key-spool.ts";
+import { ExportSpool } from "../../../cli/kv/export-spool.ts";
 import { createCaller } from "../../../shared/client/caller.ts";
 import { runInProcess, said } from "../in-process.ts";
 
@@ -14,7 +14,7 @@ const keysOf = (stdout: string) => JSON.parse(stdout).map(({ key }: { key: strin
 /** A list whose connection breaks after a key and a lock. */
 function brokenList(): Response {
   async function* parts() {
-    yield Buffer.from(`[${row("old")},${row(".raft-lite/locks/a", { Session: "s" })},`);
+    yield Buffer.from(`[${row("old")},${row(".raft-lite/locks/a", { Session: "s" })},${row("z")}`);
     throw new TypeError("terminated");
   }
   return new Response(ReadableStream.from(parts()), { headers });
@@ -42,18 +42,20 @@ test.each([
   ["the list breaks off", brokenList],
   ["the list lacks its end", () => new Response(`[${row("a")}`, { headers })],
   ["the list is blank", () => new Response("", { headers })],
-  ["a row is malformed", () => list(row("a"), "{}", row("b"))],
+  ["a row is malformed", () => list(row("a"), row("b", { Value: "?" }), row("c"))],
   ["the sessions cannot be read", () => list(row("a"), row("b", { Session: "s" }))],
 ])("an export prints nothing if %s", async (_, response) => {
   expect(await exported(response())).toEqual(said(1, "the read failed"));
 });
 
 test("an export without temporary space names TMPDIR, and does not retry", async () => {
-  const add = vi.spyOn(KeySpool.prototype, "add").mockImplementation(() => {
+  const add = vi.spyOn(ExportSpool.prototype, "add").mockImplementation(() => {
     throw Object.assign(new Error("database or disk is full"), { code: "ERR_SQLITE_ERROR" });
   });
   onTestFinished(() => add.mockRestore());
-  expect(await exported(list(row("a")), list(row("a")))).toEqual(said(1, "disk is full); set TMPDIR"));
+  expect(await exported(list(row("a"), row("b")), list(row("a")))).toEqual(
+    said(1, "disk is full); set TMPDIR"),
+  );
   expect(add).toHaveBeenCalledOnce();
 });
 
@@ -73,4 +75,11 @@ test("an export judges the keys of sessions beyond the first thousand", async ()
   const { stdout, stderr } = await exported(list(...rows), sessions);
   expect(keysOf(stdout)).toEqual(["k0", "k1000"]);
   expect(stderr).toContain("1000 keys omitted");
+});
+
+test("a list may arrive a byte at a time, with keys that look like the seam between rows", async () => {
+  const keys = ["a},{", 'b},{"Key":', "ü😀"];
+  const bytes = [...Buffer.from(`[${keys.map((key) => row(key)).join()}]`)];
+  const body = ReadableStream.from(bytes.map((byte) => Uint8Array.of(byte)));
+  expect(keysOf((await exported(new Response(body, { headers }))).stdout)).toEqual(keys);
 });
