@@ -57,7 +57,8 @@ async function keepIfShort(
       if (length > shortLength) passOn();
     }
   } catch (error) {
-    passOn();
+    // Nothing is kept if the reader itself has thrown, and it must not get more text then.
+    if (kept !== "") passOn();
     throw error;
   }
   return length > shortLength ? null : kept;
