@@ -64,7 +64,8 @@ export class JsonRows {
 
   #tokensOf(text: string | typeof none): readonly Token[] {
     try {
-      const tokens = this.#parse(text);
+      // `none` flushes a stage of stream-chain, although the types omit it.
+      const tokens = this.#parse(text as string);
       return tokens === none ? [] : getManyValues(tokens);
     } catch (cause) {
       if (cause instanceof RangeError) throw tooLarge();

@@ -11,13 +11,22 @@ const row = (Key: string, more = {}) =>
 const list = (...rows: string[]) => new Response(`[${rows.join()}]`, { headers });
 const keysOf = (stdout: string) => JSON.parse(stdout).map(({ key }: { key: string }) => key);
 
+function bodyOf(parts: Iterator<Uint8Array>): ReadableStream<Uint8Array> {
+  const pull = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
+    const { done, value } = parts.next();
+    if (done) controller.close();
+    else controller.enqueue(value);
+  };
+  return new ReadableStream({ pull }, { highWaterMark: 0 });
+}
+
 /** A list whose connection breaks after a key and a lock. */
 function brokenList(): Response {
-  async function* parts() {
+  function* parts() {
     yield Buffer.from(`[${row("old")},${row(".raft-lite/locks/a", { Session: "s" })},${row("z")}`);
     throw new TypeError("terminated");
   }
-  return new Response(ReadableStream.from(parts()), { headers });
+  return new Response(bodyOf(parts()), { headers });
 }
 
 /** Runs an export against a node that gives these responses, and then refuses. */
@@ -80,6 +89,6 @@ test("an export judges the keys of sessions beyond the first thousand", async ()
 test("a list may arrive a byte at a time, with keys that look like the seam between rows", async () => {
   const keys = ["a},{", 'b},{"Key":', "ü😀"];
   const bytes = [...Buffer.from(`[${keys.map((key) => row(key)).join()}]`)];
-  const body = ReadableStream.from(bytes.map((byte) => Uint8Array.of(byte)));
+  const body = bodyOf(bytes.values().map((byte) => Uint8Array.of(byte)));
   expect(keysOf((await exported(new Response(body, { headers }))).stdout)).toEqual(keys);
 });
