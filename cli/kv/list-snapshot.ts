@@ -20,8 +20,10 @@ export interface ListListener {
 /** The state of one response, which its headers identify. */
 interface ArrivingList {
   readonly headers: ReplyHead["headers"];
-  /** The start of a JSON array of the rows that have not been passed on; null after a malformed row. */
-  rest: Buffer<ArrayBuffer> | null;
+  /** The parts of the start of a JSON array of the rows that have not been passed on; null after a malformed row. */
+  rest: Uint8Array[] | null;
+  /** The last bytes so far, in which a seam may begin. */
+  tail: Uint8Array;
 }
 
 /**
@@ -35,17 +37,20 @@ export async function listSnapshot(caller: Caller, prefix: string, listener: Lis
   const listOf = ({ headers }: ReplyHead): ArrivingList => {
     if (current?.headers === headers) return current;
     listener.onStart();
-    current = { headers, rest: Buffer.alloc(0) };
+    current = { headers, rest: [], tail: new Uint8Array() };
     return current;
   };
   const take = (part: Uint8Array, { status, headers }: ReplyHead, list: ArrivingList): void => {
     if (list.rest === null) return;
-    const bytes = Buffer.concat([list.rest, part]);
+    list.rest.push(part);
+    // Only the new bytes are searched, or a list without seams, as a proxy may reformat it, would take quadratic time.
+    const recent = Buffer.concat([list.tail, part]);
+    list.tail = recent.subarray(1 - SEAM.length);
+    if (!recent.includes(SEAM)) return;
+    const bytes = Buffer.concat(list.rest);
     const end = bytes.lastIndexOf(SEAM) + 1;
-    list.rest = bytes;
-    if (end === 0) return;
     const answer = call.read({ status, headers, body: Buffer.concat([bytes.subarray(0, end), CLOSE]) });
-    list.rest = answer && Buffer.concat([OPEN, bytes.subarray(end + 1)]);
+    list.rest = answer && [OPEN, bytes.subarray(end + 1)];
     if (answer !== null) listener.onEntries(answer.value.rows);
   };
   const onPart = (part: Uint8Array, head: ReplyHead): boolean => {
@@ -60,7 +65,7 @@ export async function listSnapshot(caller: Caller, prefix: string, listener: Lis
   };
   const read = (reply: Reply) => {
     const { rest } = listOf(reply);
-    return rest && call.read({ ...reply, body: rest });
+    return rest && call.read({ ...reply, body: Buffer.concat(rest) });
   };
   const message = { ...call.message, onPart };
   const { rows } = await perform(caller, { ...call, message, read, isLong: true }, failed.signal);

@@ -92,3 +92,22 @@ test("a list may arrive a byte at a time, with keys that look like the seam betw
   const body = bodyOf(bytes.values().map((byte) => Uint8Array.of(byte)));
   expect(keysOf((await exported(new Response(body, { headers }))).stdout)).toEqual(keys);
 });
+
+test("a row is spooled once the next begins, also if a part ends within the seam", async () => {
+  const add = vi.spyOn(ExportSpool.prototype, "add");
+  onTestFinished(() => add.mockRestore());
+  const parts = [`[${row("a")}`, `,${row("b")},{"Key"`, `${row("c").slice('{"Key"'.length)}]`];
+  await exported(new Response(bodyOf(parts.values().map((part) => Buffer.from(part))), { headers }));
+  expect(add.mock.calls.map(([entries]) => entries.map(({ key }) => key))).toEqual([["a"], ["b"], ["c"]]);
+});
+
+test("a list that a proxy has reformatted is not copied again for each part", async () => {
+  const keys = Array.from({ length: 500 }, (_, at) => `k${at}`);
+  const parts = ["[", ...keys.map((key, at) => `${at === 0 ? "" : ","}\n${row(key)}`), "]"];
+  const concat = vi.spyOn(Buffer, "concat");
+  onTestFinished(() => concat.mockRestore());
+  const body = bodyOf(parts.values().map((part) => Buffer.from(part)));
+  expect(keysOf((await exported(new Response(body, { headers }))).stdout)).toEqual(keys);
+  const copied = concat.mock.results.reduce((sum, { value }) => sum + value.length, 0);
+  expect(copied).toBeLessThan(10 * parts.join("").length);
+});
