@@ -52,6 +52,18 @@ test("nextAt reads few rows beyond those of deleted keys", () => {
   expect(cost(bench, () => expect(hookOf(bench).nextAt).toBe(MOMENT)).read).toBeLessThan(200);
 });
 
+test("expiring a page of keys reads each of their rows once", () => {
+  const bench = expiryBench();
+  fill(bench, 300);
+  bench.operations([expiring("later", { inMs: 9000 })]);
+  bench.flush();
+  const { read } = cost(bench, () => {
+    expireAll(bench, MOMENT);
+    expect(hookOf(bench).nextAt).toBe(START + 9000);
+  });
+  expect(read).toBeLessThan(310);
+});
+
 test("plain puts and nextAt neither read nor write the index", () => {
   const bench = expiryBench();
   fill(bench, 10);
