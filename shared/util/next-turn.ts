@@ -1,8 +1,3 @@
-/** Workers have a native pipe, and reading it counts as I/O. Elsewhere, any stream will do. */
-const Pipe: new () => TransformStream =
-  (globalThis as { IdentityTransformStream?: new () => TransformStream }).IdentityTransformStream ??
-  TransformStream;
-
 /**
  * Runs `task` after other events, and lets time pass. All sliced work continues through this function, unless its host has a
  * faster way (`HttpHost.defer`).
@@ -14,7 +9,9 @@ const Pipe: new () => TransformStream =
  */
 export function nextTurn(task: () => void): void {
   setTimeout(() => {
-    const { readable, writable } = new Pipe();
+    // Workers have a native pipe, and reading it counts as I/O. Elsewhere, any stream will do.
+    const { IdentityTransformStream } = globalThis as { IdentityTransformStream?: new () => TransformStream };
+    const { readable, writable } = new (IdentityTransformStream ?? TransformStream)();
     void writable.close();
     void readable.getReader().read().then(task);
   }, 0);

@@ -94,7 +94,7 @@ for (const format of FORMATS) {
     await runInDurableObject(testEnv.PLAIN.getByName(`format-${format}`), async (_, { storage }) => {
       load(storage, await unpacked(`tables${format}`).json());
       const ask = askerOf(await open(storage, "A=do,B=do,C=do"));
-      // The oldest releases showed an empty value as "". Now it is null, as in Consul.
+      // The fixtures of formats 2 and 3 show an empty value as "". Responses have null, as in Consul.
       const stored = given(`content${format}`).replaceAll('"Value":""', '"Value":null');
       expect(await contentOf(ask, format, "&stale")).toBe(stored);
     });

@@ -97,10 +97,11 @@ describe.skipIf(IS_WINDOWS)("the launcher of a checkout", { tags: "long" }, () =
     expect(output.stderr).toBe("");
   });
 
-  test.each(["--no-strip-types", "--no-experimental-sqlite"])(
-    "under %s, the launcher says in one line which Node it needs",
-    expectRefusal,
-  );
+  test.each([
+    "--no-strip-types",
+    "--no-experimental-sqlite",
+    "--import=data:text/javascript,process.threadCpuUsage=undefined",
+  ])("under %s, the launcher says in one line which Node it needs", expectRefusal);
 
   test("a node without a terminal survives a SIGHUP that arrives before its handler is installed", async () => {
     const output = launch("", "node", "slow");
