@@ -80,12 +80,15 @@ test("500 stores start in under 30 ms of CPU time each, and leave nothing behind
       await new Promise(setImmediate);
       gc();
       const { heapUsed, arrayBuffers } = process.memoryUsage();
-      return heapUsed + arrayBuffers;
+      // Leave out compiled code, which grows by megabytes until V8 has optimized all that is hot.
+      const spaces = process.getBuiltinModule("node:v8").getHeapSpaceStatistics();
+      const code = spaces.filter(({ space_name }) => /^(code|trusted)_/.test(space_name));
+      return code.reduce((bytes, space) => bytes - space.space_used_size, heapUsed + arrayBuffers);
     }
     const warm = await memoryAfter(150);
     const grownBytes = (await memoryAfter(350)) - warm;
     console.log(JSON.stringify({ startMs: startUs / 1000 / 500, grownBytes, resources: process.getActiveResourcesInfo() }));`);
   expect(output.startMs).toBeLessThan(30);
-  expect(output.grownBytes).toBeLessThan(2_500_000);
+  expect(output.grownBytes).toBeLessThan(1_500_000);
   expect(output.resources).not.toContain("Timeout");
 });
