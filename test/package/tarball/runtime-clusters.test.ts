@@ -1,4 +1,5 @@
 import { writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
@@ -65,7 +66,15 @@ test.for([DENO, BUN])(
     const leader = await cluster.leader();
     const { term } = await leader.status();
     expect(await put("before")).toEqual(["before 200000", "after undefined"]);
+    const { commitIndex } = await leader.status();
+    const socket = connect(leader.port, "127.0.0.1").setEncoding("latin1");
+    let received = "";
+    socket.on("data", (chunk) => (received += chunk));
+    socket.write("PUT /v1/kv/once HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: 1\r\n\r\n1");
     await sleep(IDLE_MS);
+    socket.destroy();
+    expect(received.match(/HTTP\/1\.1 \d+/g), "the responses to one request").toEqual(["HTTP/1.1 200"]);
+    expect(await leader.status()).toMatchObject({ commitIndex: commitIndex + 1 });
     for (const { url } of cluster.nodes)
       expect(JSON.parse((await call(`${url}/health`)).text)).not.toHaveProperty("warning");
     expect(await leader.status()).toMatchObject({ state: "Leader", term });
