@@ -1,6 +1,7 @@
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import type { PlainResponse } from "../../ec2-node/http/plain-response.ts";
+import { Uploads } from "../../ec2-node/http/uploads.ts";
 import type { Client } from "../../shared/client/client.ts";
 import type { ClientRequest, ClientTransport, Reply } from "../../shared/client/transport/exchange.ts";
 import type { HttpHost } from "../../shared/http/host.ts";
@@ -78,6 +79,7 @@ export class VirtualCluster {
       bodyWithinMs: CONNECTION_LIMIT_MS,
       lingerMs: 0,
       unread: new UnreadAnswers(),
+      uploads: new Uploads(),
     };
     new FastPathConnection(socket as Socket, options, { isClosing: false, forget: fail, endSoon: fail });
     return (request) => {

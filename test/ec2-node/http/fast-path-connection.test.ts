@@ -8,6 +8,7 @@ import type { FastPathRequest } from "../../../ec2-node/http/fast-path-request.t
 import { KnownHeaders, readHead } from "../../../ec2-node/http/fast-path-request.ts";
 import { PlainResponse } from "../../../ec2-node/http/plain-response.ts";
 import { UnreadAnswers } from "../../../ec2-node/http/unread-answers.ts";
+import { Uploads } from "../../../ec2-node/http/uploads.ts";
 import { RawClient } from "./raw-client.ts";
 
 /** Tests the lifetime and resource use of an HTTP fast path connection under various client behaviours. */
@@ -38,6 +39,7 @@ async function serve(options: Partial<FastPathOptions> = {}, answer = "5") {
     bodyWithinMs: LONG_MS,
     lingerMs: LONG_MS,
     unread: new UnreadAnswers({ timeoutMs: LONG_MS }),
+    uploads: new Uploads(),
     ...options,
   });
   const open = new Set<Socket>();
@@ -229,7 +231,7 @@ test("a pending request's body is not overwritten by data that arrives on other 
   const put = (body: string) =>
     `PUT /v1/kv/x HTTP/1.1\r\nhost: n\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
   // Use several sizes, because short bodies share memory and long ones do not. Bytes that follow a body have to wait.
-  const bodies = ["first", "second", "x".repeat(5_000), "y".repeat(5_000), "z".repeat(200_000)];
+  const bodies = ["first", "second", "x".repeat(5_000), "y".repeat(5_000), "z".repeat(100_000)];
   const conversations = [];
   for (const [at, body] of bodies.entries()) {
     const client = dial();
@@ -244,19 +246,59 @@ test("a pending request's body is not overwritten by data that arrives on other 
   expect(texts().slice(bodies.length).sort()).toEqual(bodies.map((_, at) => `behind ${at}`));
 });
 
-test("a body that arrives in many chunks is concatenated only once", async () => {
+const putHead = (bytes: number) => `PUT /v1/kv/x HTTP/1.1\r\nhost: n\r\ncontent-length: ${bytes}\r\n\r\n`;
+
+test("a body that arrives in many chunks is copied only a few times", async () => {
   const { dial } = await serve();
-  const concat = vi.spyOn(Buffer, "concat");
   const client = dial();
+  client.send(putHead(0));
+  await client.receive(/\r\n\r\n5$/);
+  const copies = [vi.spyOn(Buffer, "concat"), vi.spyOn(Buffer, "allocUnsafeSlow")];
   client.socket.setNoDelay(true);
   const pieces = 2_000;
-  client.send(`PUT /v1/kv/x HTTP/1.1\r\nhost: n\r\ncontent-length: ${pieces * 100}\r\n\r\n`);
+  client.send(putHead(pieces * 100));
   for (let sent = 0; sent < pieces; sent++) {
     client.send("v".repeat(100));
     await new Promise((resolve) => setImmediate(resolve));
   }
-  await client.receive(/\r\n\r\n5$/);
-  expect(concat.mock.calls.length).toBeLessThan(10);
+  await client.receive(/\r\n\r\n5HTTP.*\r\n\r\n5$/s);
+  for (const { mock } of copies) expect(mock.calls.length).toBeLessThan(15);
+});
+
+test("a large body is left to node:http, which checks the token first, until a write has succeeded", async () => {
+  const leave = vi.fn((socket: Socket) => socket.destroy());
+  const { dial } = await serve({ leave });
+  const client = dial();
+  client.send("GET /health HTTP/1.1\r\nhost: n\r\n\r\n", putHead(200_000), "v");
+  await client.end();
+  expect(leave).toHaveBeenCalledOnce();
+});
+
+test("a dropped upload gets 429, and the rest of its body is not read as requests", async () => {
+  let hasRoom = true;
+  const uploads = new Uploads(() => hasRoom);
+  const { dial } = await serve({ uploads });
+  const [older, newer] = [dial(), dial()];
+  for (const [at, client] of [older, newer].entries()) {
+    client.send(putHead(0), putHead(200_000), "v");
+    await expect.poll(() => uploads.large.uploads.size, { timeout: 20_000 }).toBe(at + 1);
+  }
+  hasRoom = false;
+  older.send("v".repeat(199_999));
+  await newer.receive(/429.*connection: close.*"outcome":"none".*"overloaded"/is);
+  newer.send(putHead(0));
+  expect((await newer.end()).match(/(?<=HTTP\/1\.1 )\d+/g)).toEqual(["200", "429"]);
+  await older.receive(/200.*HTTP\/1\.1 200/s);
+  expect(uploads.large.bytes).toBe(0);
+});
+
+test("the upload of a client that has left frees its memory", async () => {
+  const uploads = new Uploads();
+  const client = (await serve({ uploads })).dial();
+  client.send(putHead(100), "v");
+  await expect.poll(() => uploads.small.bytes, { timeout: 20_000 }).toBeGreaterThan(0);
+  client.socket.destroy();
+  await expect.poll(() => uploads.small.bytes, { timeout: 20_000 }).toBe(0);
 });
 
 /** A regular expression that backtracks over the spaces would take about 20 ms per header, and time the test out. */

@@ -57,9 +57,9 @@ test("a refused body may arrive slowly, and its connection serves the next reque
   await refused.receive(/HTTP\/1\.1 200/);
 });
 
-test("stalled uploads take no room, and are refused once the node is full", { tags: "long" }, async ({
-  sandbox,
-}) => {
+test("uploads count only with what has arrived, and are refused once the node is full", {
+  tags: "long",
+}, async ({ sandbox }) => {
   const { fill, connect } = await loneNode(sandbox);
   const stalled = Array.from({ length: 70 }, connect);
   for (const client of stalled) client.send(head(), BODY.slice(0, 10));
@@ -67,8 +67,8 @@ test("stalled uploads take no room, and are refused once the node is full", { ta
   whole.send(head().replace("/a", "/a?timeout=10"), BODY);
   expect(await whole.receive(/}/)).toMatch(/^HTTP\/1\.1 503 /);
   await fill();
-  stalled[0]!.send("x");
-  await stalled[0]!.receive(/HTTP\/1\.1 429/);
+  stalled[0]!.send(BODY.slice(10, 900_000));
+  await Promise.any(stalled.map((client) => client.receive(/HTTP\/1\.1 429/)));
 });
 
 test("a body that is half buffered when the node fills up is not read as requests", { tags: "long" }, async ({
@@ -81,5 +81,6 @@ test("a body that is half buffered when the node fills up is not read as request
   client.send(livez, head(), body.slice(0, 500_000));
   await fill();
   client.send(body.slice(500_000), head(), body, livez.replace("\r\n\r\n", "\r\nconnection: close\r\n\r\n"));
-  expect((await client.end()).match(/(?<=HTTP\/1\.1 )\d+/g)).toEqual(["200", "429", "429", "200"]);
+  // The first put keeps its room and times out, unless the filling takes so long that it counts as stalled.
+  expect((await client.end()).match(/(?<=HTTP\/1\.1 )\d+/g)?.join()).toMatch(/^200,(503|429),429,200$/);
 });
