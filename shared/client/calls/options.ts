@@ -11,6 +11,7 @@ const RECURSIVE = /recurs|prefix/;
 
 const HINTS: readonly OptionHint[] = [
   [/^(url|host|addr|endpoint|server|node|port|peer|base)/, 'use nodes: ["http://HOST:PORT"]', "nodes"],
+  [/^(amount|delta|step|incr|value$)/, "use by", "by"],
   [/^keys?$/, 'to watch one key, call watch("KEY")', "prefix"],
   [/^ca$/, "import from raft-lite/client/node"],
   [/^(no)?wait|block|^try/, "call tryLock to avoid waiting, or limit the wait with timeoutMs", "holder"],

@@ -1,4 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
+import type { StandardSchema } from "../../util/standard-schema.ts";
+import { isSchema } from "../../util/standard-schema.ts";
 import type {
   CommandMakers,
   DefinedStateMachine,
@@ -15,7 +17,7 @@ import type { Migration, ObjectProgram } from "./object-program.ts";
 import type { RemoteMethods } from "./remote.ts";
 import { REMOTE } from "./remote.ts";
 import { RemoteMachine } from "./remote-machine.ts";
-import type { ArgumentSchema, TakingInputs, TakingOutputs } from "./schemas.ts";
+import type { TakingInputs, TakingOutputs } from "./schemas.ts";
 import { withSchemas } from "./schemas.ts";
 
 /**
@@ -93,7 +95,7 @@ export function defineObject<
   State,
   Handlers extends Record<string, ObjectHandler<State>>,
   Reads extends Record<string, ReadHandler<State>> = NoReads,
-  Schemas extends Record<string, ArgumentSchema> = NoReads,
+  Schemas extends Record<string, StandardSchema> = NoReads,
 >(
   definition: ObjectDefinition<State, Handlers, Reads, Schemas> & {
     readonly commands: NoInfer<TakingOutputs<State, Schemas, [at: CommandMoment]>> & Record<string, unknown>;
@@ -119,7 +121,7 @@ export function defineObject<
   };
 }
 
-type SchemasByName = Readonly<Record<string, ArgumentSchema>>;
+type SchemasByName = Readonly<Record<string, StandardSchema>>;
 
 function checkDefinition(
   definition: ObjectDefinition<unknown, object, object>,
@@ -185,10 +187,6 @@ function checkSchemas(schemas: unknown, names: readonly string[]): SchemasByName
       );
   }
   return schemas as SchemasByName;
-}
-
-function isSchema(value: unknown): boolean {
-  return typeof (value as Partial<ArgumentSchema> | null)?.["~standard"]?.validate === "function";
 }
 
 function checkMigrations(migrations: readonly Migration[]): Migration[] {

@@ -1,5 +1,6 @@
 import { describe, expect } from "vitest";
 import type * as Library from "../../../exports/client.ts";
+import { expectEverydayCalls } from "../../support/everyday-calls.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 import { importFrom, PRESENT, releasesMissing, unpackRelease } from "./support/release.ts";
@@ -94,6 +95,7 @@ describe.skipIf(releasesMissing !== null).concurrent.for([
     const { createClient } = await importFrom<typeof Library>(releaseOf(callers), `exports/${entry}`);
     const client = createClient({ nodes: [(await cluster.follower()).url], timeoutMs: 30_000 });
     for (const check of [expectWrites, expectLists, expectWatches, expectSessions]) await check(client);
+    if (callers === "present") await expectEverydayCalls(client);
     expect(await client.members()).toHaveLength(2);
   });
 
