@@ -16,7 +16,9 @@ import { MAX_WAITING } from "./refusals.ts";
 import type { Moment } from "./write-window.ts";
 import { WriteWindow } from "./write-window.ts";
 
-type WriteQueueContext = Uses<"applier" | "busyMs" | "clock" | "options" | "schedule">;
+type WriteQueueContext = Uses<"applier" | "busyMs" | "clock" | "options" | "schedule"> & {
+  longestTurnWaitMs: number;
+};
 
 /** Writing this many bytes costs about as much as changing one key. */
 const BYTES_PER_CHANGE = 1024;
@@ -56,6 +58,8 @@ export class WriteQueue {
   /** The waiting writes of each size. They count against separate limits, so that large writes cannot crowd out small ones. */
   readonly large: Tally = { count: 0, bytes: 0 };
   readonly small: Tally = { count: 0, bytes: 0 };
+  /** The reads and renewals that the node has begun. */
+  reads = 0;
   readonly #context: WriteQueueContext;
   /** undefined if a program wraps the store. Writes are then judged by their bytes alone. */
   readonly #store: Expiries | undefined;
@@ -116,26 +120,30 @@ export class WriteQueue {
   }
 
   /** Counts a large command that has left the queue against the window, until it has an outcome. */
-  track(
-    command: Command,
-    { timeoutMs, waitedMs = 0 }: RequestOptions,
-    outcome: Promise<CommandOutcome>,
-  ): Promise<CommandOutcome> {
+  track(command: Command, { timeoutMs, waitedMs = 0 }: RequestOptions, outcome: Promise<unknown>): void {
     const { length } = command.bytes;
     const changes = this.#store?.changesIn(command, MAX_KEYS_PER_PREFIX) ?? length / BYTES_PER_OPERATION;
     const cost = changes + Math.ceil(length / BYTES_PER_CHANGE);
-    const inFlight = this.#window.begin(cost, this.#moment);
+    const inFlight = this.#window.begin(cost, this.#takeMoment());
     this.#bytesInFlight += length;
     const end = (hasSucceeded: boolean) => (): void => {
       this.#bytesInFlight -= length;
-      const moment = this.#moment;
+      const moment = this.#takeMoment();
       this.#window.end(inFlight, moment, hasSucceeded);
       if (!hasSucceeded && waitedMs > timeoutMs && moment.now >= inFlight.now + timeoutMs)
         this.#overloadedUntil = moment.now + OVERLOAD_MS;
       if (this.#line.size > 0) this.#context.schedule();
     };
     outcome.then(end(true), end(false));
-    return outcome;
+  }
+
+  /** A large command that has left the queue to wait for a cluster version takes memory, but no place in the window. */
+  countHeld({ bytes }: Command, outcome: Promise<unknown>): void {
+    this.large.bytes += bytes.length;
+    const end = (): void => {
+      this.large.bytes -= bytes.length;
+    };
+    outcome.then(end, end);
   }
 
   /** Rejects the writes that have timed out, and starts those that have room. Call it in each loop turn while writes wait. */
@@ -196,8 +204,11 @@ export class WriteQueue {
     return deadline - now < Math.min(2 * this.#window.latencyMs, options.timeoutMs / 2);
   }
 
-  get #moment(): Moment {
-    return { now: this.#context.clock.now(), busyMs: this.#context.busyMs() };
+  #takeMoment(): Moment {
+    const context = this.#context;
+    const { clock, applier, longestTurnWaitMs: turnWaitMs } = context;
+    context.longestTurnWaitMs = 0;
+    return { now: clock.now(), busyMs: context.busyMs(), requests: applier.applied + this.reads, turnWaitMs };
   }
 
   #start(write: WaitingWrite, now: number): void {

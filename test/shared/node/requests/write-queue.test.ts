@@ -404,3 +404,39 @@ test("a waiting batch counts with the size of its command, not of its JSON", asy
   expect(15 * write[2]!.length).toBeGreaterThan(2 * 19_000);
   expect(await statuses(world, load)).toEqual(times(15, () => 200));
 });
+
+describe("batches that wait for a cluster version", () => {
+  const expiring = (value: string): Write => [
+    "POST",
+    "/v1/kv",
+    JSON.stringify({ ops: times(17, (at) => ({ putExpiring: `e${at}`, value, expireIn: "5m" })) }),
+  ];
+
+  /** The version cannot rise, because a member has been down since the others started. */
+  async function withUnknownMember(options: Partial<NodeOptions> = {}) {
+    const world = await start(options);
+    const [, ...rest] = world.machines;
+    for (const machine of world.machines) machine.crash();
+    for (const machine of rest) await machine.start();
+    await world.run(4000);
+    return world;
+  }
+
+  test("hold no place in the window", async () => {
+    const world = await withUnknownMember();
+    const held = times(4, () => send(world.leader, expiring("v")));
+    await world.run(10);
+    expect(await statuses(world, [send(world.leader, LARGE)])).toEqual([200]);
+    expect(answered(held)).toBe(0);
+    expect(await statuses(world, held)).toEqual(times(4, () => 409));
+  });
+
+  test("count toward the limit on pending bytes while they wait", async () => {
+    const world = await withUnknownMember({ maxWaitingBytes: 50_000 });
+    const write = expiring("v".repeat(2000));
+    const held = send(world.leader, write);
+    await world.run(10);
+    expect(await statuses(world, [send(world.leader, write), held])).toEqual([429, 409]);
+    expect(await statuses(world, [send(world.leader, write)])).toEqual([409]);
+  });
+});

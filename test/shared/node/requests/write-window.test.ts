@@ -1,9 +1,10 @@
 import { expect, test } from "vitest";
 import { DEFAULT_WRITE_QUEUE_LIMITS } from "../../../../shared/node/defaults.ts";
-import type { WriteInFlight } from "../../../../shared/node/requests/write-window.ts";
+import type { Moment, WriteInFlight } from "../../../../shared/node/requests/write-window.ts";
 import { WriteWindow } from "../../../../shared/node/requests/write-window.ts";
 
 const COST = 100;
+const IDLE = { busyMs: 0, requests: 0, turnWaitMs: 0 };
 
 interface Cluster {
   /** The time for replication and syncs. */
@@ -19,7 +20,7 @@ function steadyState(...clusters: Cluster[]): { usedShare: number; maxLatencyMs:
   let [ended, measured, maxLatencyMs, credit] = [0, 0, 0, 0];
   for (let now = 0; now < 20_000 * clusters.length; now++) {
     const { idleMs, speed } = clusters[Math.floor(now / 20_000)]!;
-    const moment = { now, busyMs: 0 };
+    const moment = { ...IDLE, now };
     const isReady = () => ended < writes.length && writes[ended]!.now + idleMs <= now;
     for (credit = isReady() ? credit + speed : 0; credit >= COST && isReady(); credit -= COST) {
       window.end(writes[ended++]!, moment, true);
@@ -57,11 +58,16 @@ test.for([
   expect(maxLatencyMs).toBeLessThan(500 + 2 * clusters.at(-1)!.idleMs);
 });
 
-/** Returns how many writes fit into the window, and ends them after `latencyMs`, of which `busyMs` were busy. */
-function flight(window: WriteWindow, now: number, latencyMs: number, { busyMs = 0, ok = true } = {}): number {
+/** Returns how many writes fit into the window, and ends them after `latencyMs`. `meanwhile` is what the node did in that time. */
+function flight(
+  window: WriteWindow,
+  now: number,
+  latencyMs: number,
+  { ok = true, ...meanwhile }: Partial<Moment> & { ok?: boolean } = {},
+): number {
   const writes = [];
-  while (window.isOpen) writes.push(window.begin(4096, { now, busyMs: 0 }));
-  for (const write of writes) window.end(write, { now: now + latencyMs, busyMs }, ok);
+  while (window.isOpen) writes.push(window.begin(4096, { ...IDLE, now }));
+  for (const write of writes) window.end(write, { ...IDLE, now: now + latencyMs, ...meanwhile }, ok);
   return writes.length;
 }
 
@@ -70,9 +76,46 @@ test("the window grows at most fourfold, and starts afresh after a pause", () =>
   expect([0, 1, 2, 3, 2000].map((now) => flight(window, now, 1))).toEqual([4, 16, 64, 64, 4]);
 });
 
-test("the time in which this node was busy does not count as the latency of disks and links", () => {
+test.for([
+  ["alone", { busyMs: 1000, turnWaitMs: 0, requests: 0 }],
+  ["beside a few requests, on a throttled CPU", { busyMs: 1000, turnWaitMs: 900, requests: 20 }],
+] as const)("large writes that keep the node busy close the window, %s", ([, meanwhile]) => {
   const window = new WriteWindow(DEFAULT_WRITE_QUEUE_LIMITS);
-  expect([0, 1000].map((now) => flight(window, now, 1000, { busyMs: 1000 }))).toEqual([4, 2]);
+  expect([0, 1000].map((now) => flight(window, now, 1000, meanwhile))).toEqual([4, 2]);
+});
+
+/**
+ * Runs an endless load of 17-key writes, 15 flights alone and then 15 beside other requests. Returns the sizes of those last
+ * flights. `beside` says how long a flight takes then, and what the node does meanwhile.
+ */
+function flightsBeside(beside: (writes: number) => { ms: number; requests: number; turnWaitMs: number }) {
+  const window = new WriteWindow({ ...DEFAULT_WRITE_QUEUE_LIMITS, firstWindow: 18 });
+  const moment = { ...IDLE, now: 0 };
+  return Array.from({ length: 30 }, (_, round) => {
+    const writes = [];
+    while (window.isOpen) writes.push(window.begin(18, { ...moment, turnWaitMs: 0 }));
+    const { ms, requests, turnWaitMs } =
+      round < 15 ? { ms: writes.length, requests: 0, turnWaitMs: 0 } : beside(writes.length);
+    Object.assign(moment, { now: moment.now + ms, busyMs: moment.busyMs + ms, turnWaitMs });
+    moment.requests += requests + writes.length;
+    for (const write of writes) window.end(write, moment, true);
+    return writes.length;
+  }).slice(15);
+}
+
+test("the window does not shrink when other requests begin to saturate the CPU", () => {
+  const sizes = flightsBeside((writes) => ({ ms: 1000 + writes, requests: 1000, turnWaitMs: 300 }));
+  expect(Math.min(...sizes)).toBe(sizes[0]);
+});
+
+test("the window shrinks for a slow disk, although reads fill the CPU meanwhile", () => {
+  const sizes = flightsBeside((writes) => ({ ms: 10 * writes, requests: 300 * writes, turnWaitMs: 2 }));
+  expect(10 * sizes.at(-1)!).toBeLessThan(300);
+});
+
+test("the window allows for a long round trip, although reads fill the CPU meanwhile", () => {
+  const sizes = flightsBeside((writes) => ({ ms: 400 + writes, requests: 10_000, turnWaitMs: 2 }));
+  expect(sizes.at(-1)).toBeGreaterThan(400);
 });
 
 test("quick failures do not open the window, and slow ones close it", () => {
