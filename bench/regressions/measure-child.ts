@@ -7,12 +7,13 @@ import { loadProduct } from "../virtual/product.ts";
 import { Meter } from "../virtual/storage.ts";
 import { resetTime, run } from "../virtual/time.ts";
 import { OBJECT_PROGRAMS } from "./object-programs.ts";
+import { SATURATED_PROGRAMS } from "./saturated-programs.ts";
 import { STORE_PROGRAMS } from "./store-programs.ts";
 import type { Figures } from "./verdict.ts";
 
 /** Runs the programs on one version of Raft Lite. */
 
-const PROGRAMS = [...STORE_PROGRAMS, ...OBJECT_PROGRAMS];
+const PROGRAMS = [...STORE_PROGRAMS, ...SATURATED_PROGRAMS, ...OBJECT_PROGRAMS];
 
 let product: Product;
 let takeCalls: TakeCalls = async () => [];

@@ -18,7 +18,7 @@ export interface Prepared {
 export interface Waits {
   /** How long the program waited for the cluster. */
   readonly timeMs: number;
-  /** The slowest put of a second program, if one runs. */
+  /** The slowest call of a second program, if one runs. */
   readonly neighborMs?: number;
   /** How long a timer kept any Durable Object awake. Cloudflare bills that time. */
   readonly awakeMs?: number;

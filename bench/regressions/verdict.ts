@@ -10,7 +10,7 @@ export const MAX_RATIO = 1.25;
  */
 const COLUMNS = {
   timeMs: { title: "Time (ms)", unit: 1, floor: 1.5 },
-  neighborMs: { title: "Slowest other put (ms)", unit: 1, floor: 1.5 },
+  neighborMs: { title: "Slowest other call (ms)", unit: 1, floor: 1.5 },
   awakeMs: { title: "Awake (ms)", unit: 1, floor: 1.5 },
   calls: { title: "Calls (thousands)", unit: 1000, floor: 1000 },
   bytesWritten: { title: "Written (kB)", unit: 1000, floor: 4000 },

@@ -8,6 +8,7 @@ import type { HttpHost } from "../../shared/http/host.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { Host, Transport } from "../../shared/node/ports.ts";
 import type { KeyValueStore } from "../../shared/store/key-value-store.ts";
+import { VirtualEventLoop } from "./event-loop.ts";
 import type { Product } from "./product.ts";
 import { Meter, meteredStorage } from "./storage.ts";
 import { after, at, now, random32, sleep, TURN_MS } from "./time.ts";
@@ -20,11 +21,13 @@ const IDS = ["A", "B", "C"];
 
 export type Role = "Leader" | "Follower";
 
-/** Both default to the times of one data center. */
+/** The defaults are those of one data center, with CPUs that take no time. */
 export interface Delays {
   /** Between the nodes. Clients are always next to their node. */
   readonly roundTripMs?: number;
   readonly syncMs?: number;
+  /** What a client's request costs its node. Everything else at that node waits behind such requests. */
+  readonly requestCpuMs?: number;
 }
 
 const addressOf = (id: string): string => `http://${id.toLowerCase()}.example`;
@@ -40,12 +43,18 @@ export class VirtualCluster {
   readonly #product: Product;
   readonly #roundTripMs: number;
   readonly #syncMs: number | undefined;
+  readonly #requestCpuMs: number | undefined;
+  /** Empty without `requestCpuMs`. */
+  readonly #loops = new Map<string, VirtualEventLoop>();
   readonly #nodes = new Map<string, { readonly node: RaftNode; readonly store: KeyValueStore }>();
 
-  constructor(product: Product, { roundTripMs = 2 * HOP_MS, syncMs }: Delays = {}) {
+  constructor(product: Product, { roundTripMs = 2 * HOP_MS, syncMs, requestCpuMs }: Delays = {}) {
     this.#product = product;
     this.#roundTripMs = roundTripMs;
     this.#syncMs = syncMs;
+    this.#requestCpuMs = requestCpuMs;
+    if (requestCpuMs !== undefined)
+      for (const id of IDS) this.#loops.set(addressOf(id), new VirtualEventLoop());
   }
 
   /** Resolves when the cluster has settled on a leader. */
@@ -101,8 +110,10 @@ export class VirtualCluster {
       defer,
     };
     const handle = product.createHandler(node, store, { host });
+    const loop = this.#loops.get(address);
     const send = async ({ method, target, headers, body }: ClientRequest): Promise<Reply> => {
       await sleep(HOP_MS);
+      if (loop) await loop.turn(this.#requestCpuMs);
       const request = { method, url: address + target, headers: lookUp(headers), body: bytesOf(body) };
       const { code, fields, content } = (await handle(request)) as PlainResponse;
       const whole = content instanceof ReadableStream ? await new Response(content).bytes() : content;
@@ -127,7 +138,7 @@ export class VirtualCluster {
 
   async #open(id: string): Promise<void> {
     const { KeyValueStore, RaftNode, Recorder, ...product } = this.#product;
-    const host = this.#host();
+    const host = this.#host(this.#loops.get(addressOf(id)));
     const store = new KeyValueStore(product.NODE_STORE_LIMITS);
     const node = await RaftNode.open({
       id,
@@ -148,7 +159,7 @@ export class VirtualCluster {
     this.#nodes.set(addressOf(id), { node, store });
   }
 
-  #host(): Host {
+  #host(loop: VirtualEventLoop | undefined): Host {
     let timerAt = Number.POSITIVE_INFINITY;
     return {
       transport: this.#transport(),
@@ -166,8 +177,8 @@ export class VirtualCluster {
           timerAt = Number.POSITIVE_INFINITY;
         },
       },
-      clock: { now, wallTime: Date.now },
-      defer,
+      clock: { now, wallTime: Date.now, ...(loop && { busyMs: () => loop.busyMs }) },
+      defer: loop ? (task) => defer(() => loop.run(task)) : defer,
       random32,
       diskSpace: () => ({ used: 1e7, quota: 1e10, free: 1e11 }),
     };

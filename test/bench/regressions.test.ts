@@ -54,6 +54,21 @@ test.skipIf(releasesMissing !== null)(
   },
 );
 
+test.skipIf(releasesMissing !== null).for([
+  ["finds release 0.12's starved writes", ["--of", "0.12"], 1],
+  ["finds no starved writes in this checkout", [], 0],
+] as const)("on a saturated CPU, the command %s", { tags: "long", timeout: 120_000 }, ([, flags, code]) => {
+  const { status, stdout } = regressions(
+    ...flags,
+    "--with",
+    "0.11",
+    "--only",
+    "17 keys, CPU saturated by puts",
+  );
+  expect(stdout).toContain(`${code} of 1 programs`);
+  expect(status).toBe(code);
+});
+
 test.for(["Locks, follower, 70 ms, beside puts", "Object, 10 kB, mostly asleep"])(
   "%s: two runs of one version differ only in CPU time",
   { tags: "long", timeout: 120_000 },
