@@ -11,6 +11,7 @@ import { plainIp } from "../../shared/node/peers/discovery/announced-address.ts"
 import type { ClaimedIdentity } from "../../shared/node/peers/discovery/peer-directory.ts";
 import { removedRefusal } from "../../shared/node/peers/identity/peer-refusals.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
+import { CHANNEL_PATH } from "../channel.ts";
 import type { TlsListener } from "../tls/tls-listener.ts";
 import { peekBody } from "./http-host.ts";
 import { KnownMachines } from "./known-machines.ts";
@@ -99,8 +100,8 @@ export class Protection {
         ? `Send the request from one of those machines, or ${WAYS_IN}`
         : `To admit a node from there, give every node the same --secret-file. Otherwise, ${WAYS_IN}`;
     const cause = `${IS_PROTECTED}, and ${from} is not one of them`;
-    // A member asks for a stream first, and sends its RPC over plain HTTP if that is refused.
-    if (method !== "GET" || url !== "/raft")
+    // A member asks for a stream first, and a client for a channel. Both use plain HTTP if that is refused.
+    if (method !== "GET" || (url !== "/raft" && url !== CHANNEL_PATH))
       onRefused(from, `Refused a request, because this node ${cause}. ${remedy}`);
     return httpError(403, "protected", `node ${node.id} ${cause}. ${remedy}`, { outcome: "none" });
   }

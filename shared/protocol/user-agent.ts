@@ -1,5 +1,5 @@
 /**
- * The `User-Agent` of requests sent with node:http, an undici pool or a Worker's `fetch`, which add none. A firewall
+ * The `User-Agent` of requests sent with node:http or a Worker's `fetch`, which add none. A firewall
  * may refuse a request without one, as Cloudflare's Browser Integrity Check does.
  */
 export const USER_AGENT = "raft-lite";

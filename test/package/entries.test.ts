@@ -61,9 +61,9 @@ describe("an entry point imports only the modules that it needs", () => {
     expect(others.filter((name) => !name.startsWith("node:"))).toEqual(["itty-router", "srvx/node"]);
   });
 
-  test("raft-lite/client/node needs undici, and no server code", () => {
+  test("raft-lite/client/node needs no package, and no server code", () => {
     const loaded = load(files["raft-lite/client/node"]!);
-    expect(loaded.others).toEqual(["node:crypto", "node:tls", "undici"]);
+    expect(loaded.others).toEqual(["node:crypto", "node:perf_hooks", "node:timers"]);
     expect(loaded.files.filter((file) => /\/(node|http|raft|store)\//.test(file))).toEqual([]);
   });
 

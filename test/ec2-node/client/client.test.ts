@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { hash } from "node:crypto";
 import { once } from "node:events";
 import type { RequestListener } from "node:http";
 import { createServer } from "node:http";
@@ -9,15 +9,19 @@ import { createServer as createTcpServer } from "node:net";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
-import { poolTransport } from "../../../ec2-node/client/pool-transport.ts";
-import { createClient } from "../../../exports/client-node.ts";
+import { connectionPool, httpTransport } from "../../../ec2-node/client/http-transport.ts";
+import { connect, createClient } from "../../../exports/client-node.ts";
 import { Deadline } from "../../../shared/client/deadline.ts";
+import { connectionOf } from "../../../shared/client/object/connect.ts";
 
 const STORED = JSON.stringify({ ok: true, results: [{ ok: true, ModifyIndex: 7 }] });
 const store: RequestListener = (_request, response) => response.end(STORED);
 
 async function listen(server: Server, scheme = "http") {
   const sockets: Socket[] = [];
+  server.on("upgrade", (_request, socket) =>
+    socket.end("HTTP/1.1 404 Not Found\r\nconnection: close\r\n\r\n"),
+  );
   server.on("connection", (socket) => sockets.push(socket)).listen(0, "127.0.0.1");
   await once(server, "listening");
   onTestFinished(() => {
@@ -66,15 +70,16 @@ test("clients share their connections, and `get` creates no Request or AbortCont
   expect(sockets.length).toBeLessThanOrEqual(2);
 });
 
-test("the client closes an idle connection within 10 s, although the node would keep it", async () => {
-  const { url, sockets } = await listen(createServer({ keepAliveTimeout: 120_000 }, store));
-  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
-  onTestFinished(() => void vi.useRealTimers());
-  await createClient({ nodes: [url] }).put("k", "v");
-  await new Promise(setImmediate);
-  const closed = Promise.all(sockets.map((socket) => once(socket, "close")));
-  vi.advanceTimersByTime(9_900);
-  expect(await closed).not.toEqual([]);
+test("the client closes an idle connection within 10 s, although the node would keep it", {
+  tags: "long",
+}, async () => {
+  const { url } = await listen(createServer({ keepAliveTimeout: 120_000 }, store));
+  const request = connectionPool(undefined)(url, "/", {}).end();
+  const [[socket], [response]] = await Promise.all([once(request, "socket"), once(request, "response")]);
+  await once(response.resume(), "close");
+  const idleAt = performance.now();
+  await once(socket, "close");
+  expect(performance.now() - idleAt).toBeLessThan(10_000);
 });
 
 test("an idle connection keeps no process alive", { tags: "long", timeout: 30_000 }, async () => {
@@ -96,7 +101,7 @@ test.each<[string, (socket: Socket) => void]>([
     for (const method of ["GET", "PUT", "POST"] as const) {
       const handler = vi.fn<RequestListener>(({ socket }) => breakOff(socket)).mockImplementationOnce(store);
       const { url, sockets } = await listen(createServer(handler));
-      const transport = poolTransport(undefined);
+      const transport = httpTransport(connectionPool(undefined));
       // The second request reuses the connection, and the third opens one.
       for (const type of ["reply", "lost", "lost"]) {
         expect(await transport(url, { method, target: "/" }, deadlineIn(20_000), vi.fn())).toMatchObject({
@@ -113,7 +118,12 @@ test("the transport reports a request as unsent if the connection is refused", a
   const server = createServer();
   const { url } = await listen(server);
   await once(server.close(), "close");
-  const sent = poolTransport(undefined)(url, { method: "POST", target: "/" }, deadlineIn(20_000), vi.fn());
+  const sent = httpTransport(connectionPool(undefined))(
+    url,
+    { method: "POST", target: "/" },
+    deadlineIn(20_000),
+    vi.fn(),
+  );
   expect(await sent).toMatchObject({ type: "unsent", cause: { code: "ECONNREFUSED" } });
 });
 
@@ -122,7 +132,12 @@ test("a request that timed out during the handshake is not sent afterwards", asy
   const gate = createTcpServer();
   const { url } = await listen(gate, "https");
   const connected = once(gate, "connection");
-  const sent = poolTransport(ca)(url, { method: "POST", target: "/" }, deadlineIn(20), vi.fn());
+  const sent = httpTransport(connectionPool(ca))(
+    url,
+    { method: "POST", target: "/" },
+    deadlineIn(20),
+    vi.fn(),
+  );
   expect(await sent).toMatchObject({ type: "unsent" });
   const [socket] = await connected;
   server.emit("connection", socket);
@@ -135,7 +150,7 @@ test("an abort closes the connection, and leaves a write's outcome unknown", asy
   const { url, sockets } = await listen(createServer(() => stop.abort()));
   const put = createClient({ nodes: [url] }).put("k", "v", { signal: stop.signal });
   await expect(put).rejects.toMatchObject({ code: "aborted", outcome: "unknown" });
-  await expect.poll(() => sockets[0]!.destroyed, { timeout: 10_000 }).toBe(true);
+  await expect.poll(() => sockets.at(-1)!.destroyed, { timeout: 10_000 }).toBe(true);
 });
 
 test("the ca option accepts a string or bytes, and does not affect other clients", {
@@ -153,7 +168,12 @@ test("a server with another authority's or another host's certificate gets no re
   const { ca, server, handler } = await tlsServer("other.test");
   const { url } = await listen(server, "https");
   for (const trusted of [ca, (await createCa()).cert]) {
-    const sent = poolTransport(trusted)(url, { method: "POST", target: "/" }, deadlineIn(20_000), vi.fn());
+    const sent = httpTransport(connectionPool(trusted))(
+      url,
+      { method: "POST", target: "/" },
+      deadlineIn(20_000),
+      vi.fn(),
+    );
     expect(await sent).toMatchObject({
       type: "unsent",
       cause: { message: expect.stringMatching(/certificate/) },
@@ -175,7 +195,7 @@ test.each([
 test("a request that is given up during its handshake is not sent, and leaves its connection to the next one", async () => {
   const { ca, handler, server } = await tlsServer("127.0.0.1");
   const { url, sockets } = await listen(server, "https");
-  const transport = poolTransport(ca);
+  const transport = httpTransport(connectionPool(ca));
   const [deadline, onConnecting] = [deadlineIn(20_000), vi.fn()];
   const first = transport(url, { method: "PUT", target: "/first", onConnecting }, deadline, vi.fn());
   deadline.expire();
@@ -186,20 +206,26 @@ test("a request that is given up during its handshake is not sent, and leaves it
   expect(sockets).toHaveLength(1);
 });
 
-test.each(["before", "after"])(
-  "tracers see an AbortError for a request that is ended %s it was sent",
-  async (when) => {
-    const deadline = deadlineIn(20_000);
-    const { url } = await listen(createServer(() => deadline.abort()));
-    const traced = Promise.withResolvers<Error>();
-    const onError = (message: unknown) => {
-      const { request, error } = message as { request: { origin: string }; error: Error };
-      if (request.origin === url) traced.resolve(error);
-    };
-    subscribe("undici:request:error", onError);
-    onTestFinished(() => void unsubscribe("undici:request:error", onError));
-    void poolTransport(undefined)(url, { method: "GET", target: "/" }, deadline, vi.fn());
-    if (when === "before") deadline.abort();
-    expect((await traced.promise).name).toBe("AbortError");
-  },
-);
+test("`connect` opens its WebSocket with `ca`, and only to a server that it trusts", {
+  tags: "long",
+}, async () => {
+  const { ca, server } = await tlsServer("127.0.0.1");
+  const { url } = await listen(server, "https");
+  server.removeAllListeners("upgrade").on("upgrade", ({ headers }, socket) => {
+    const accept = hash(
+      "sha1",
+      `${headers["sec-websocket-key"]}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`,
+      "base64",
+    );
+    const fields = `connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-protocol: one\r\nsec-websocket-accept: ${accept}`;
+    socket.write(`HTTP/1.1 101 Switching Protocols\r\n${fields}\r\n\r\n\x81\x02hi`, "latin1");
+  });
+  const firstEvent = (trusted: string) =>
+    new Promise((resolve) => {
+      const { openSocket } = connectionOf(connect({ nodes: [url], ca: trusted }));
+      const socket = openSocket!(url.replace("http", "ws"), ["one", "two"]);
+      for (const type of ["message", "error"] as const) socket.addEventListener(type, resolve);
+    });
+  expect(await firstEvent(ca)).toMatchObject({ type: "message", data: "hi" });
+  expect(await firstEvent((await createCa()).cert)).toMatchObject({ type: "error" });
+});

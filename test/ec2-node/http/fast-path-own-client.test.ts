@@ -3,13 +3,16 @@ import type { IncomingMessage } from "node:http";
 import { expect, onTestFinished, test } from "vitest";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import * as overFetch from "../../../exports/client.ts";
-import * as overPool from "../../../exports/client-node.ts";
 import { KeyValueStore } from "../../../exports/store.ts";
+import { clientOver, NODE_TRANSPORTS } from "../../support/node-transports.ts";
 import { Sandbox } from "../../support/process/sandbox.ts";
 
 test.each([
   ["client", overFetch],
-  ["client/node", overPool],
+  [
+    "client/node, without a channel,",
+    { createClient: (options: overFetch.ClientOptions) => clientOver(NODE_TRANSPORTS[1].create(), options) },
+  ],
 ])(
   "the client in raft-lite/%s sends writes, reads, locks and probes that all take the server's HTTP fast path",
   { tags: "long" },

@@ -233,7 +233,7 @@ test("repeated blocking reads keep a connection in the fast path and leak no lis
     await waiting(1);
     solo.bench.command(`SET x=${index}`);
     await client.receive(new RegExp(`"ModifyIndex":${index + 1}`));
-    const socket = admit.mock.lastCall![1]!;
+    const socket = admit.mock.lastCall![1] as Socket;
     counts.add(socket.eventNames().flatMap((name) => socket.listeners(name)).length);
     expect(getEventListeners(requests.at(-1)!.signal!, "abort")).toEqual([]);
   }

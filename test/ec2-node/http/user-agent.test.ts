@@ -6,7 +6,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { fetchBackup } from "../../../cli/backup/fetch-backup.ts";
 import { createCa } from "../../../cli/certs/issue.ts";
 import { requestJson } from "../../../cli/support/cluster/http-json.ts";
-import { poolTransport } from "../../../ec2-node/client/pool-transport.ts";
+import { connectionPool, httpTransport } from "../../../ec2-node/client/http-transport.ts";
 import { openStream } from "../../../ec2-node/peers/peer-stream.ts";
 import { HttpTransport, parseTarget } from "../../../ec2-node/peers/transport.ts";
 import { fetchTrusting } from "../../../ec2-node/tls/fetch-trusting.ts";
@@ -35,7 +35,12 @@ async function recorder() {
 function dispatch(url: string, headers: Record<string, string>) {
   const deadline = new Deadline(10_000);
   onTestFinished(() => deadline.dispose());
-  return poolTransport(undefined)(url, { method: "GET", target: "/", headers }, deadline, () => {});
+  return httpTransport(connectionPool(undefined))(
+    url,
+    { method: "GET", target: "/", headers },
+    deadline,
+    () => {},
+  );
 }
 
 test.each<[string, (url: string) => Promise<unknown>]>([
@@ -55,6 +60,12 @@ test.each<[string, (url: string) => Promise<unknown>]>([
   const { url, agents } = await recorder();
   await send(url);
   expect(agents).toEqual([["raft-lite"]]);
+});
+
+test("a client's upgrade has a User-Agent", async () => {
+  const { url, upgrades } = await recorder();
+  await createClient({ nodes: [url] }).put("a", "1");
+  expect(upgrades).toEqual([["raft-lite"]]);
 });
 
 test("a peer's upgrade has a User-Agent", async () => {

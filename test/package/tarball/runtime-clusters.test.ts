@@ -3,6 +3,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
+import { askForChannel } from "../../ec2-node/http/raw-channel.ts";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
 import type { Launcher } from "../../support/process/node.ts";
@@ -30,12 +31,20 @@ await startNode({
   log: console.log,
 });`;
 
-/** Puts a key, and prints the sizes of both keys. A value needs several slices of a peer's send window. */
+/**
+ * Puts a key, and prints the sizes of both keys. A value needs several slices of a peer's send window. Meanwhile, more watches
+ * are open than Bun's `fetch` allows.
+ */
 const CLIENT = `
 import { createClient } from "raft-lite/client/node";
 const [key, ...nodes] = process.argv.slice(2);
 const client = createClient({ nodes, timeoutMs: 30_000 });
+const watches = Array.from({ length: 300 }, () => client.watch(\`watched/\${key}\`));
+await Promise.all(watches.map((watch) => watch.next()));
+const changes = watches.map((watch) => watch.next().then(() => watch.return()));
 await client.put(key, "x".repeat(200_000));
+await client.put(\`watched/\${key}\`, "1");
+await Promise.all(changes);
 for (const name of ["before", "after"]) console.log(name, String((await client.get(name))?.text().length));`;
 
 test.for([DENO, BUN])(
@@ -66,6 +75,7 @@ test.for([DENO, BUN])(
     const leader = await cluster.leader();
     const { term } = await leader.status();
     expect(await put("before")).toEqual(["before 200000", "after undefined"]);
+    expect((await askForChannel(leader.port)).status).toBe(101);
     const { commitIndex } = await leader.status();
     const socket = connect(leader.port, "127.0.0.1").setEncoding("latin1");
     let received = "";

@@ -1,6 +1,6 @@
 import { expect } from "vitest";
 import { compareMembers } from "../../../cli/kv/check.ts";
-import { poolTransport } from "../../../ec2-node/client/pool-transport.ts";
+import { connectionPool, httpTransport } from "../../../ec2-node/client/http-transport.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { createCaller } from "../../../shared/client/caller.ts";
 import { Client } from "../../../shared/client/client.ts";
@@ -44,7 +44,7 @@ test("`kv check` finds a missing key, a stale value and an undeleted key under w
 
 test("100 comparisons under churn find no difference", async ({ sandbox }) => {
   const nodes = await startThree(sandbox);
-  const caller = createCaller({ nodes }, poolTransport(undefined));
+  const caller = createCaller({ nodes }, httpTransport(connectionPool(undefined)));
   await underChurn(nodes, async () => {
     for (let round = 0; round < 10; round++) {
       const runs = await Promise.all(Array.from({ length: 10 }, () => compareMembers(caller, "")));

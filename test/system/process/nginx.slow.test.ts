@@ -84,3 +84,16 @@ test.skipIf(NGINX === null)("with a slash in proxy_pass, a changed key is refuse
   expect((await runRaftLite(sandbox, url, ["kv", "put", "/app/config", "1"])).stderr).toContain("proxy_pass");
   expect((await client.get("app/config"))?.text()).toBe("other");
 });
+
+test.skipIf(NGINX === null)(
+  "a rule for a path still applies if nginx forwards upgrades",
+  async ({ sandbox }) => {
+    const upgrading = "proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;";
+    const block = `upstream raft { server 10.0.0.1:8000; }
+    server { listen 80; location /v1/kv/hidden { return 403; }
+      location / { proxy_pass http://raft; proxy_http_version 1.1; ${upgrading} proxy_set_header X-Forwarded-For $remote_addr; } }`;
+    const client = createClient({ nodes: [await behindNginx(sandbox, block)] });
+    expect(await client.get("shown")).toBeNull();
+    await expect(client.get("hidden")).rejects.toMatchObject({ status: 403 });
+  },
+);

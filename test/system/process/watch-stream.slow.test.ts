@@ -3,6 +3,7 @@ import { expect } from "vitest";
 import type { Client } from "../../../ec2-node/client/client.ts";
 import { createClient } from "../../../ec2-node/client/client.ts";
 import { Reader } from "../../ec2-node/http/watch/support.ts";
+import { clientOver, NODE_TRANSPORTS } from "../../support/node-transports.ts";
 import { bufferingProxy } from "../../support/process/buffering-proxy.ts";
 import { call } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
@@ -42,8 +43,8 @@ test("watchers reach the newest state through a kill, a partition, a frozen node
   for (const { close } of proxies) sandbox.atEnd(close);
   // A client spreads its watches over the nodes.
   const watchers = [nodes, proxies.map(({ url }) => url)].flatMap((urls) => {
-    const client = createClient({ nodes: urls });
-    return urls.map(() => follow(sandbox, client));
+    const clients = NODE_TRANSPORTS.map(({ create }) => clientOver(create(), { nodes: urls }));
+    return clients.flatMap((client) => urls.map(() => follow(sandbox, client)));
   });
   const command = sandbox.run("watch", NODE, [BIN, "kv", "watch", "x", "--url", nodes.join()]);
   let value = 0;

@@ -1,8 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { Deadline } from "../../../shared/client/deadline.ts";
+import type { ClientRequest, ClientTransport } from "../../../shared/client/transport/exchange.ts";
 import { createCallId, timeoutWithCall } from "../../../shared/protocol/call-id.ts";
 import type { Random } from "../../../sim/random.ts";
 import type { StoreLoad } from "../../../sim/workloads/store/load.ts";
 import type { StoreOperation } from "../../../sim/workloads/store/operation.ts";
+import { NODE_TRANSPORTS } from "../../support/node-transports.ts";
 import { call } from "../../support/process/http.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import type { CallOutcome } from "./http-call.ts";
@@ -36,6 +39,8 @@ export class HttpClient {
   readonly #number: number;
   readonly #ground: ClientGround;
   readonly #random: Random;
+  /** Undefined for a client that opens a connection for each call, like curl. */
+  readonly #transport: ClientTransport | undefined;
   #node: TestNode;
   #stopping = false;
 
@@ -43,6 +48,7 @@ export class HttpClient {
     this.#number = number;
     this.#ground = ground;
     this.#random = random;
+    this.#transport = NODE_TRANSPORTS[number % 4]?.create();
     this.#node = random.pick(ground.nodes);
   }
 
@@ -98,6 +104,16 @@ export class HttpClient {
       timeoutMs: timeoutMs + heldMs + graceMs,
       ...(body !== undefined && { body }),
     };
+    if (node !== null && this.#transport !== undefined) {
+      const deadline = new Deadline(options.timeoutMs);
+      const request = { method, target: path, body } as ClientRequest;
+      const exchanged = await this.#transport(node.url, request, deadline, () => undefined);
+      deadline.dispose();
+      if (exchanged?.type !== "reply") return { type: exchanged?.type === "unsent" ? "none" : "unknown" };
+      const { status, headers, body: bytes } = exchanged.reply;
+      const fields = new Proxy({}, { get: (_, name: string) => headers.get(name) ?? undefined });
+      return readReply(operation, asked, { status, headers: fields, text: Buffer.from(bytes).toString() });
+    }
     const reply = await call(`${node?.url ?? this.#ground.front}${path}`, options).catch(
       (error: NodeJS.ErrnoException) => error,
     );

@@ -1,6 +1,7 @@
 import type { Socket } from "node:net";
 import { connect } from "node:net";
 import { expect, onTestFinished } from "vitest";
+import { CHANNEL_PATH } from "../../../../ec2-node/channel.ts";
 import { nodeHttpHost } from "../../../../ec2-node/http/http-host.ts";
 import type { ListenOptions } from "../../../../ec2-node/http/server.ts";
 import { listen } from "../../../../ec2-node/http/server.ts";
@@ -41,7 +42,7 @@ export async function serve({ handlerOptions, maxWaits, ignoresStream, unsent, .
   );
   const requests: HttpRequest[] = [];
   const handler = (request: HttpRequest) => {
-    requests.push(request);
+    if (!request.url.endsWith(CHANNEL_PATH)) requests.push(request);
     return answer(request);
   };
   const server = await listen({ host: "127.0.0.1", port: 0, hasFastPath: true, handler, ...options });

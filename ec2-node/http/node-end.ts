@@ -1,0 +1,336 @@
+import type { Socket } from "node:net";
+import type { RaftLiteError } from "../../shared/errors.ts";
+import { httpError } from "../../shared/http/http-error.ts";
+import { bodyIncomplete, bodyTooLarge, CLIENT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
+import { problemReply } from "../../shared/http/reply.ts";
+import type { HttpRequest } from "../../shared/http/request.ts";
+import {
+  BEAT,
+  BEAT_MS,
+  CANCEL,
+  Channel,
+  HEALTHY,
+  LAST,
+  MAX_BUFFERED_BYTES,
+  MAX_HEAD_LENGTH,
+  MAX_SHORT_LENGTH,
+  MORE,
+  RETIRE,
+} from "../channel.ts";
+import { defer } from "../defer.ts";
+import { FastPathHeaders, FastPathRequest } from "./fast-path-request.ts";
+import { nodeHttpHost } from "./http-host.ts";
+import { discard, PlainResponse } from "./plain-response.ts";
+import type { ResponseReader, UnreadAnswers } from "./unread-answers.ts";
+import type { Uploads } from "./uploads.ts";
+import { noRoomForUpload } from "./uploads.ts";
+import type { WatchStream } from "./watch/watch-stream.ts";
+
+export interface ChannelOptions {
+  /** Answers one request. Never rejects. */
+  readonly handler: (request: HttpRequest) => Promise<Response>;
+  readonly unread: UnreadAnswers;
+  readonly uploads: Uploads;
+  /** A channel without calls is closed after this time. */
+  readonly keepAliveMs: number;
+  /** A request's body must arrive completely within this time. */
+  readonly bodyWithinMs: number;
+}
+
+/** The most memory that the open calls of one channel may hold, apart from long bodies, and an estimate for each call. */
+const MAX_CALLS_BYTES = 64 << 20;
+const CALL_BYTES = 1 << 10;
+/** After this many frames, other connections and the node's own work get a turn. */
+const FRAMES_PER_TURN = 512;
+
+/** Matches the clients' routes. The URL class would resolve a segment of dots, which could lead to any route. */
+const REQUEST_LINE =
+  /^(GET|PUT|POST|DELETE) (\/(?:v1|command|health|status)(?:\/(?!(?:\.|%2[eE]){1,2}(?:[/?\n]|$))[\w%.!~*'()-]*)*(?:\?[!"$-~]*)?)(?:\n|$)/;
+const HEADER_LINE = /^([a-z-]+): ([ -~]*)$/gm;
+/** The requests that may wait for a change. Others get no AbortSignal, which costs more than the rest of a read. */
+const MAY_BLOCK = /^\/v1\/object\/|[?&]index=/;
+/** The headers that only caches, proxies and Consul's clients read. */
+const UNSENT = new Set([
+  "cache-control",
+  "x-accel-buffering",
+  "x-consul-knownleader",
+  "x-consul-lastcontact",
+]);
+
+interface ServedCall {
+  readonly id: number;
+  readonly bytes: number;
+  /** Takes the next part of the request's body. */
+  onPart: ((part: Buffer) => void) | undefined;
+  /** Each function releases something that the call holds. */
+  readonly onEnd: (() => void)[];
+}
+
+/** The node's end of a channel (channel.ts). It passes each request to the port's ordinary handler. */
+export class NodeEnd implements ResponseReader {
+  readonly #channel: Channel;
+  readonly #host: string;
+  readonly #options: ChannelOptions;
+  readonly #calls = new Map<number, ServedCall>();
+  /** The long body, or part of one, that each call is sending. */
+  readonly #unsent = new Map<ServedCall, string | Uint8Array>();
+  #unsentBytes = 0;
+  /** Includes canceled calls whose handlers are still running. */
+  #callsBytes = 0;
+  #lastId = 0;
+  #known: { readonly text: string; readonly headers: FastPathHeaders } | undefined;
+  #framesInTurn = 0;
+  #idleMs = 0;
+  #confirmedAtBeat = 0;
+  #stalledMs = 0;
+  #maxStalledMs: number;
+
+  constructor(socket: Socket, early: Buffer, host: string, options: ChannelOptions) {
+    this.#host = host;
+    this.#options = options;
+    this.#maxStalledMs = options.keepAliveMs;
+    this.#channel = new Channel(socket, early, (id, kind, head, body) => this.#read(id, kind, head, body));
+    socket.on("data", () => this.#pace()).on("drain", () => socket.resume());
+    socket.on("close", () => {
+      for (const call of this.#calls.values()) this.#end(call);
+      options.unread.end(this);
+    });
+  }
+
+  get destroyed(): boolean {
+    return this.#channel.socket.destroyed;
+  }
+
+  get writableLength(): number {
+    return this.#unsentBytes;
+  }
+
+  get unsent(): Iterable<string | Uint8Array> {
+    return this.#unsent.values();
+  }
+
+  /** The socket's own timeout would never end, because beats count as activity. */
+  setTimeout(ms: number): void {
+    this.#maxStalledMs = ms;
+  }
+
+  /** Must be called every `BEAT_MS`. */
+  beat(isHealthy: boolean): void {
+    const channel = this.#channel;
+    const isOwed = this.#unsentBytes > 0 || channel.socket.isPaused();
+    this.#stalledMs =
+      isOwed && channel.confirmedBytes === this.#confirmedAtBeat ? this.#stalledMs + BEAT_MS : 0;
+    this.#confirmedAtBeat = channel.confirmedBytes;
+    this.#idleMs = this.#calls.size === 0 ? this.#idleMs + BEAT_MS : 0;
+    if (this.#idleMs > this.#options.keepAliveMs || this.#stalledMs > this.#maxStalledMs) this.destroy();
+    else channel.send(channel.readBytes, BEAT, isHealthy ? HEALTHY : "");
+  }
+
+  retire(): void {
+    this.#channel.send(0, RETIRE);
+  }
+
+  closeIfIdle(): void {
+    if (this.#calls.size === 0) defer(() => this.#channel.socket.destroySoon());
+  }
+
+  destroy(): void {
+    this.#channel.socket.destroy();
+  }
+
+  /** Stops reading until the client has read its responses, or until the next turn. */
+  #pace(): void {
+    const { socket } = this.#channel;
+    const isBehind = socket.writableLength > MAX_BUFFERED_BYTES;
+    if (!isBehind && this.#framesInTurn < FRAMES_PER_TURN) return;
+    this.#framesInTurn = 0;
+    socket.pause();
+    if (!isBehind) defer(() => socket.writableLength > MAX_BUFFERED_BYTES || socket.resume());
+  }
+
+  #read(id: number, kind: number, head: string, body: Buffer): void {
+    const isNew = head !== "";
+    this.#framesInTurn++;
+    // A number is never used again, so a late response cannot be taken for another call's.
+    if (kind > CANCEL || isNew !== id > this.#lastId || head.length > MAX_HEAD_LENGTH) this.destroy();
+    else if (kind === CANCEL) this.#end(this.#calls.get(id));
+    else if (isNew) this.#begin(id, kind, head, body);
+    else this.#calls.get(id)?.onPart?.(body);
+  }
+
+  #begin(id: number, kind: number, head: string, body: Buffer): void {
+    const call: ServedCall = {
+      id,
+      bytes: CALL_BYTES + head.length + body.length,
+      onPart: undefined,
+      onEnd: [],
+    };
+    const [line, method = "", target = ""] = REQUEST_LINE.exec(head) ?? [];
+    this.#lastId = id;
+    this.#idleMs = 0;
+    this.#calls.set(id, call);
+    this.#callsBytes += call.bytes;
+    if (line === undefined) this.#refuse(call, httpError(400, "bad-url", "invalid method or path"));
+    else if (this.#callsBytes > MAX_CALLS_BYTES) {
+      const message = "too many calls are open on this connection: try again soon";
+      this.#refuse(call, httpError(429, "overloaded", message, { outcome: "none" }));
+    } else {
+      const request = new FastPathRequest(method, target, this.#headersOf(head.slice(line.length)));
+      const length = request.headers.contentLength ?? 0;
+      if (kind === LAST) request.body = body;
+      else if (body.length === 0 && Number.isInteger(length) && length > 0)
+        request.arriving = this.#receive(call, length);
+      else this.destroy();
+      if (!this.destroyed) this.#handle(call, request);
+    }
+  }
+
+  #handle(call: ServedCall, request: FastPathRequest): void {
+    const { method, target } = request;
+    request.socket = this.#channel.socket;
+    if (MAY_BLOCK.test(target)) {
+      const hangUp = new AbortController();
+      request.signal = hangUp.signal;
+      call.onEnd.push(() => hangUp.abort("the call has ended"));
+    }
+    // Held until the handler returns, because canceling does not stop most handlers.
+    this.#callsBytes += call.bytes;
+    this.#options.handler(request).then(
+      (response) => {
+        this.#callsBytes -= call.bytes;
+        if (this.#calls.has(call.id)) this.#respond(call, method, response);
+        else discard(response);
+      },
+      () => this.destroy(),
+    );
+  }
+
+  #refuse(call: ServedCall, error: RaftLiteError): void {
+    this.#respond(call, "", problemReply(nodeHttpHost, error));
+  }
+
+  #headersOf(text: string): FastPathHeaders {
+    if (this.#known?.text === text) return this.#known.headers;
+    const values = new Map(Array.from(text.matchAll(HEADER_LINE), ([, name, value]) => [name!, value!]));
+    this.#known = { text, headers: new FastPathHeaders(values.set("host", this.#host)) };
+    return this.#known.headers;
+  }
+
+  /** Collects a long body. The handler runs meanwhile, so a request without a token frees its place at once. */
+  #receive(call: ServedCall, length: number): Promise<Uint8Array> {
+    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
+    promise.catch(() => undefined);
+    const { uploads, bodyWithinMs } = this.#options;
+    const fail = (error: Error): void => {
+      call.onPart = undefined;
+      reject(error);
+    };
+    const isTooLarge = length > CLIENT_BODY_LIMIT_BYTES;
+    const upload = isTooLarge
+      ? null
+      : uploads.begin(length, CLIENT_BODY_LIMIT_BYTES, () => fail(noRoomForUpload()));
+    if (upload === null) {
+      fail(isTooLarge ? bodyTooLarge(CLIENT_BODY_LIMIT_BYTES, length) : noRoomForUpload());
+      return promise;
+    }
+    const timer = setTimeout(() => this.#finish(call, CANCEL), bodyWithinMs);
+    call.onPart = (part) => {
+      if (upload.size + part.length > length) return this.destroy();
+      upload.add(part);
+      if (upload.size < length) return;
+      clearTimeout(timer);
+      call.onPart = undefined;
+      resolve(upload.end());
+    };
+    call.onEnd.push(() => {
+      clearTimeout(timer);
+      upload.end();
+      if (call.onPart !== undefined) fail(bodyIncomplete(null));
+    });
+    return promise;
+  }
+
+  #respond(call: ServedCall, method: string, given: Response): void {
+    // Many responses of medium size can fill the memory too, because nothing else limits how many wait on one channel.
+    const isBehind = method === "GET" && this.#unsentBytes > MAX_BUFFERED_BYTES;
+    const response = this.#options.unread.admit(given, this, isBehind ? MAX_SHORT_LENGTH : undefined);
+    const { code, fields, content, watch } =
+      response instanceof PlainResponse
+        ? response
+        : { code: response.status, fields: Object.fromEntries(response.headers), content: response.body };
+    let head = String(code);
+    for (const name in fields) if (!UNSENT.has(name)) head += `\n${name}: ${fields[name]}`;
+    if (head.length > MAX_HEAD_LENGTH) {
+      discard(response);
+      this.#finish(call, CANCEL);
+    } else if (watch !== undefined) this.#sendWatch(call, head, watch);
+    else if (content instanceof ReadableStream) this.#sendStream(call, head, content);
+    else if (content === null || content.length <= MAX_SHORT_LENGTH)
+      this.#finish(call, LAST, head, content ?? "");
+    else this.#sendLong(call, LAST, head, content, () => this.#end(call));
+  }
+
+  #sendWatch(call: ServedCall, head: string, watch: WatchStream): void {
+    call.onEnd.push(watch.close);
+    this.#channel.send(call.id, MORE, head);
+    watch.start({
+      takesChunks: false,
+      isEncrypted: false,
+      write: (bytes, onSent) => this.#channel.send(call.id, MORE, "", bytes, onSent),
+      end: () => this.#finish(call, LAST),
+      destroy: () => this.#finish(call, CANCEL),
+    });
+  }
+
+  #sendStream(call: ServedCall, head: string, stream: ReadableStream<Uint8Array>): void {
+    const reader = stream.getReader();
+    const next = (): void =>
+      void reader
+        .read()
+        .then(({ done, value }) => {
+          if (done) this.#finish(call, LAST);
+          else if (this.#calls.has(call.id)) this.#sendLong(call, MORE, "", value, next);
+        })
+        .catch(() => this.#finish(call, CANCEL));
+    call.onEnd.push(() => void reader.cancel().catch(() => undefined));
+    this.#channel.send(call.id, MORE, head);
+    next();
+  }
+
+  /** Sends a body that counts toward the node's limit on unread responses until it has left. */
+  #sendLong(
+    call: ServedCall,
+    kind: number,
+    head: string,
+    body: string | Uint8Array,
+    onSent: () => void,
+  ): void {
+    if (this.#unsent.set(call, body).size === 1) this.#options.unread.begin(this, null);
+    this.#unsentBytes += body.length;
+    this.#channel.send(call.id, kind, head, body, () => {
+      this.#releaseUnsent(call);
+      onSent();
+    });
+  }
+
+  #releaseUnsent(call: ServedCall): void {
+    this.#unsentBytes -= this.#unsent.get(call)?.length ?? 0;
+    if (!this.#unsent.delete(call) || this.#unsent.size > 0) return;
+    this.#options.unread.end(this);
+    this.#maxStalledMs = this.#options.keepAliveMs;
+  }
+
+  #finish(call: ServedCall, kind: number, head?: string, body?: string | Uint8Array): void {
+    if (this.#end(call)) this.#channel.send(call.id, kind, head, body);
+  }
+
+  /** Releases all that the call holds. Returns false if it had ended already. */
+  #end(call: ServedCall | undefined): boolean {
+    if (call === undefined || !this.#calls.delete(call.id)) return false;
+    this.#callsBytes -= call.bytes;
+    this.#channel.drop(call.id);
+    this.#releaseUnsent(call);
+    for (const release of call.onEnd) release();
+    return true;
+  }
+}
