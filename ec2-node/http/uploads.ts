@@ -4,7 +4,8 @@ import { DEFAULT_MAX_WAITING_BYTES } from "../../shared/node/defaults.ts";
 
 /** After this much silence, a large upload is dropped if another one needs its room. */
 const STALLED_MS = 3_000;
-const MAX_SMALL_BYTES = 16 << 20;
+/** Small bodies always have this much room. */
+const RESERVED_SMALL_BYTES = 16 << 20;
 const MAX_PEER_BYTES = 64 << 20;
 
 const NOTHING = Buffer.alloc(0);
@@ -25,17 +26,21 @@ interface Pool {
  * Clients' bodies count toward the node's limit on pending bytes. At that limit, a large body takes the room of stalled
  * uploads, and then of those that began after it. So a new one is refused at once, and an old one finishes, however slowly.
  *
- * Small bodies and those of peers are never refused. Each of these two kinds has a limit of its own, at which the upload that
- * has been silent for longest is dropped.
+ * Small bodies and those of peers are never refused. Each of these two kinds has room of its own, and small bodies may also use
+ * what large ones leave. When it is full, the upload that has been silent for longest is dropped, but steady ones go last.
  */
 export class Uploads {
-  readonly small: Pool = poolOf((bytes) => bytes <= MAX_SMALL_BYTES, 0);
+  readonly small: Pool;
   readonly peers: Pool = poolOf((bytes) => bytes <= MAX_PEER_BYTES, 0);
   readonly large: Pool;
 
   /** `hasRoomFor` says whether the node could accept commands of that size in addition to its pending ones. */
   constructor(hasRoomFor: (bytes: number) => boolean = (bytes) => bytes <= DEFAULT_MAX_WAITING_BYTES) {
-    this.large = poolOf((bytes) => hasRoomFor(bytes + this.small.bytes), STALLED_MS);
+    this.small = poolOf((bytes) => bytes <= RESERVED_SMALL_BYTES || hasRoomFor(bytes + this.large.bytes), 0);
+    this.large = poolOf(
+      (bytes) => hasRoomFor(bytes + Math.min(this.small.bytes, RESERVED_SMALL_BYTES)),
+      STALLED_MS,
+    );
   }
 
   /**
@@ -62,6 +67,7 @@ export class Upload {
   #buffer: Buffer = NOTHING;
   /** The pool that counts the buffer. */
   #pool: Pool | null = null;
+  readonly #beganAt = performance.now();
   #heardAt = 0;
   #hasEnded = false;
 
@@ -124,16 +130,23 @@ export class Upload {
   /** A lone upload always has room, so that the retry of an applied write gets its result from a full node. */
   #makeRoom(pool: Pool, bytes: number, hasBegun: boolean): boolean {
     const fits = (): boolean => pool.bytes === 0 || pool.hasRoomFor(pool.bytes + bytes);
-    const stalledAt = performance.now() - pool.stalledMs;
-    for (const other of pool.uploads) {
-      if (other.#heardAt > stalledAt || fits()) break;
-      other.#drop();
+    const now = performance.now();
+    for (const sparesSteady of [true, false]) {
+      for (const other of pool.uploads) {
+        if (now - other.#heardAt < pool.stalledMs || fits()) break;
+        if (!(sparesSteady && other.#isSteady(now))) other.#drop();
+      }
     }
     if (!hasBegun || fits()) return fits();
     const newer = [...pool.uploads].filter((other) => other.#number > this.#number);
     newer.sort((a, b) => a.#number - b.#number);
     while (newer.length > 0 && !fits()) newer.pop()!.#drop();
     return fits();
+  }
+
+  /** Whether the upload has not stalled, and had been arriving for longer than it has now been silent. */
+  #isSteady(now: number): boolean {
+    return now - this.#heardAt < Math.min(STALLED_MS, this.#heardAt - this.#beganAt);
   }
 
   #drop(): void {

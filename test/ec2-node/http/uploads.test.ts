@@ -82,6 +82,30 @@ test.for([
   expect(uploads[pool].bytes).toBeLessThanOrEqual(max);
 });
 
+test("small uploads may use all the room that large ones leave", () => {
+  const { dropped, send } = uploadsWithin(64 * MIB);
+  for (let at = 0; at < 24; at++) send("large", MIB, MIB - 1);
+  for (let at = 0; at < 640; at++) send(`${at}`, MIB / 16, MIB / 32);
+  expect(dropped).toEqual([]);
+  send("one more", MIB / 16, MIB / 32);
+  expect(dropped).toEqual(["0"]);
+  expect(send("large", MIB, MIB - 1)).not.toBeNull();
+});
+
+test.for([
+  ["of 90 kB", 90_000, 99_000, MIB],
+  ["in chunks", null, 99_000, MIB],
+  ["of a peer", MIB, MIB, RAFT_BODY_LIMIT_BYTES],
+] as const)("a slow upload %s outlasts a flood of uploads that stop", ([, length, stalledLength, limit]) => {
+  const { dropped, send, at } = uploadsWithin(0);
+  const slow = send("slow", length, 1000, limit)!;
+  at(500);
+  slow.add(BYTES.subarray(0, 1000));
+  at(900);
+  for (let count = 0; count < 400; count++) send("stalled", stalledLength, stalledLength - 1, limit);
+  expect(new Set(dropped)).toEqual(new Set(["stalled"]));
+});
+
 const head = (key: string, length: number | null) =>
   `PUT /v1/kv/${key} HTTP/1.1\r\nhost: 127.0.0.1\r\n${length ? `content-length: ${length}` : "transfer-encoding: chunked"}\r\n\r\n`;
 
