@@ -16,6 +16,8 @@ export type {
 export { createRaftObject } from "../worker/durable-object/create-raft-object.ts";
 export type { MethodOptions, RaftWorker, RaftWorkerOptions } from "../worker/front/create-raft-worker.ts";
 export { createRaftWorker } from "../worker/front/create-raft-worker.ts";
+export type { BackupOptions, GroupBackup } from "../worker/groups/backups/bucket.ts";
+export type { RaftObjectBackups, RestoreResult, RestoreSource } from "../worker/groups/backups/methods.ts";
 export type {
   RaftGroupMember,
   RaftGroups,

@@ -20,10 +20,36 @@ export type HandleRequest =
   | { readonly hasAlarm: true }
   /** Reads the object's export, which is null if no state is stored. */
   | { readonly exportState: true }
-  /** Creates the group if necessary, and returns the id of a leader that a quorum has just confirmed. */
-  | { readonly findLeader: true }
+  /** Creates the group if necessary, with a log that starts at `firstIndex`. Returns the id of a leader that a quorum has just confirmed. */
+  | { readonly findLeader: true; readonly firstIndex?: number }
+  /** From a peer that proposes this first index. Returns the receiver's own choice (first-index.ts). */
+  | { readonly proposeFirstIndex: number }
+  /** From a peer: what it knows about the group's backups. Returns what the receiver knows. */
+  | { readonly backupProgress: BackupProgress }
+  /** true: the leader holds the group's commands, and returns a `HeldState`. false: it ends the hold. */
+  | { readonly holdCommands: boolean }
+  /** Like `importState`, for an export with a guard (`guardImport`). */
+  | { readonly restoreState: Uint8Array; readonly call: CallId }
   /** Replaces the object's state with an export. Only the leader accepts it. */
   | { readonly importState: Uint8Array; readonly call: CallId };
+
+/** An object's export, which is null if no state is stored, and the applied index at which it was read. */
+export interface HeldState {
+  readonly bytes: Uint8Array | null;
+  readonly index: number;
+}
+
+/** How far a group's scheduled backups have come. Members store it under these names. Times are milliseconds since the epoch. */
+export interface BackupProgress {
+  /** Every change up to this log index is in a backup. */
+  readonly index: number;
+  /** The time of the last backup, or 0. */
+  readonly time: number;
+  /** When the last attempt ended, or 0. */
+  readonly triedAt: number;
+  /** If that attempt failed, when the failures began. */
+  readonly failingSince: number | null;
+}
 
 /** A member's response: a value or an error. The error is sent as plain data, because Workers RPC does not preserve its class. */
 export type MemberAnswer = (
@@ -45,6 +71,11 @@ export interface MemberRpc {
 
 export function errorAnswer({ code, message, status, details }: RaftLiteError): MemberAnswer {
   return { error: { code, message, status, details } };
+}
+
+/** Whether a member's release lacks the request. Such a member takes it for a read without a name. */
+export function isUnknownRequest({ error }: MemberAnswer): boolean {
+  return error?.code === "unknown-command";
 }
 
 /** Converts a member's answer to the reply type that `Failover` uses. */

@@ -3,7 +3,7 @@ import type { HardState } from "../raft/types.ts";
 import type { UncountedEntry } from "./entry.ts";
 import { bindEntry, bodyOf, damaged, INSERT_ENTRIES } from "./entry-row.ts";
 import { verifyLog } from "./log-pages.ts";
-import { parseLogStart } from "./log-start.ts";
+import { NOT_COUNTED, parseLogStart, WHOLE_LOG } from "./log-start.ts";
 import type { LogSummary } from "./log-summary.ts";
 import type { Meta } from "./meta.ts";
 import { readHardState, readMeta, writeHardState, writeMeta } from "./meta.ts";
@@ -66,11 +66,21 @@ export function createLog(storage: DurableStorage, identity: StoreIdentity): voi
 
 function writeFirstEntry(sql: SqlStorage, entry: UncountedEntry): void {
   const { clusterId, level = FIRST_LEVEL } = entry.configuration!;
-  const row: SqlBinding[] = [];
-  bindEntry({ ...entry, ordinal: 0 }, bodyOf(entry), row);
-  sql.exec(INSERT_ENTRIES[1]!, ...row);
+  insertEntry(sql, entry);
   writeHardState(sql, { term: entry.term, votedFor: null });
   writeMeta(sql, "schemaVersion", schemaVersionOf(level));
   writeMeta(sql, "clusterId", clusterId);
   writeMeta(sql, "applied", entry.index);
+  if (entry.index === 1) return;
+  // Make the lower indexes a compacted part of the same term. Compaction keeps a term's first entry, and a leader needs it to
+  // match a member whose log starts at 1, before it can offer that member a snapshot.
+  const data = { ...entry.data, bytes: new Uint8Array() };
+  insertEntry(sql, { index: 1, term: entry.term, kind: "noop", size: 0, data });
+  writeMeta(sql, "logStart", JSON.stringify({ ...WHOLE_LOG, ...NOT_COUNTED, index: entry.index - 1 }));
+}
+
+function insertEntry(sql: SqlStorage, entry: UncountedEntry): void {
+  const row: SqlBinding[] = [];
+  bindEntry({ ...entry, ordinal: 0 }, bodyOf(entry), row);
+  sql.exec(INSERT_ENTRIES[1]!, ...row);
 }

@@ -52,7 +52,7 @@ function classOf(settings: Settings): string {
 }
 
 test("the expected number of wrangler settings is found in the docs", () => {
-  expect([guides, examples, advice, variants].map(({ length }) => length)).toEqual([3, 2, 4, 2]);
+  expect([guides, examples, advice, variants].map(({ length }) => length)).toEqual([2, 2, 4, 2]);
 });
 
 test.for([...guides, ...examples])(

@@ -3,6 +3,7 @@ import type { RaftObject } from "../../worker/durable-object/create-raft-object.
 import type { RaftWorker } from "../../worker/front/create-raft-worker.ts";
 import type {
   DurableObjectBase,
+  PlatformBucket,
   PlatformNamespace,
   PlatformState,
 } from "../../worker/platform/platform-types.ts";
@@ -27,4 +28,8 @@ export function asBase(base: typeof DurableObject): DurableObjectBase {
 
 export function asExportedHandler(worker: RaftWorker): ExportedHandler<{ readonly MINE: string }> {
   return worker;
+}
+
+export function asBucket(bucket: R2Bucket): PlatformBucket {
+  return bucket;
 }

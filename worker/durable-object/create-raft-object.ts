@@ -118,7 +118,7 @@ export function createRaftObject<
     }
 
     raftLeader(): Promise<string | null> {
-      this.#edgeNode.requestDepth.recordRequest();
+      this.#edgeNode.recordRequest();
       return Promise.resolve(this.#edgeNode.leader);
     }
   }

@@ -14,6 +14,8 @@ export interface EdgeIdentity {
   stubOf(id: string): PlatformStub;
   /** The backoff state for all RPCs to peers. */
   readonly backoff: PeerBackoff;
+  /** Returns a warning that the node itself does not know of, for /health, or null. */
+  readonly warning?: (() => string | null) | undefined;
   /** Set only for a group's member: the node options that differ from those of a standalone cluster. */
   readonly group?: Partial<NodeOptions> & Required<Pick<NodeOptions, "founding">>;
 }

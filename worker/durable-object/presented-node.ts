@@ -6,13 +6,14 @@ import type { LeaderOperations } from "./leader-wait.ts";
 /**
  * Wraps a node, so that its responses show addresses that the client can use. `show` rewrites the addresses in a text,
  * replacing the stored placeholder with the Worker's URL. `problemsOf` adds lines to the node's status for problems that
- * only the host can detect. `operations` may stand between the caller and the node.
+ * only the host can detect, and `hostWarning` does that for its health. `operations` may stand between the caller and the node.
  */
 export function presented(
   node: RaftNode,
   show: (text: string) => string,
   problemsOf: (raft: NodeStatus["raft"]) => readonly string[],
   operations: LeaderOperations = node,
+  hostWarning: () => string | null = () => null,
 ): NodeApi {
   const showOrNull = (address: string | null) => (address === null ? null : show(address));
   const withShownAddress = <Node extends { readonly address: string }>(one: Node) => ({
@@ -54,7 +55,8 @@ export function presented(
     health() {
       const health = node.health();
       if (!health.healthy) return { ...health, reason: show(health.reason) };
-      return health.warning === undefined ? health : { ...health, warning: show(health.warning) };
+      const warnings = [health.warning, hostWarning()].filter((warning) => warning != null);
+      return warnings.length === 0 ? health : { ...health, warning: show(warnings.join("; ")) };
     },
     metrics: () => node.metrics(),
     metricFamilies: () => node.metricFamilies(),

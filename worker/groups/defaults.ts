@@ -49,3 +49,29 @@ export const MEMBER_COMPACTION_ENTRIES = 250;
 
 /** How long a watch socket delivers results after `authorize` was called: a minute, less a margin for clock skew. */
 export const AUTHORIZED_MS = 55_000;
+
+/** The default of `backups.everyMs`. */
+export const BACKUP_EVERY_MS = 3_600_000;
+
+/** A backup's alarm is set this much before its deadline, to leave time for a late alarm, an election and the upload. */
+export const BACKUP_LEAD_MS = 60_000;
+
+/** The bounds of the pause after a failed backup. With one timeout and an election, the longest stays within five minutes. */
+export const FIRST_BACKUP_RETRY_MS = 10_000;
+export const MAX_BACKUP_RETRY_MS = 180_000;
+
+/** A member ignores a backup time that is further in the future than this, because a wrong clock would suspend its backups. */
+export const MAX_BACKUP_SKEW_MS = 60_000;
+
+/** The pauses before an R2 call is repeated. R2 accepts one write per second to a key. */
+export const R2_PAUSES_MS = [1000, 2000, 4000] as const;
+
+/** An R2 call that takes longer counts as failed. */
+export const R2_TIMEOUT_MS = 60_000;
+
+/** How long a restore may hold a group's commands: 5 s, less the time in which a node resends a held command. */
+export const RESTORE_HOLD_MS = 4800;
+
+/** How often a restore saves an undo copy before it gives up, and the pause that lets held commands through in between. */
+export const RESTORE_ATTEMPTS = 3;
+export const RESTORE_PAUSE_MS = 1000;

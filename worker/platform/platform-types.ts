@@ -82,3 +82,16 @@ export interface SocketState {
   /** Sets an automatic response to one message, which the platform sends without waking the Durable Object. */
   setWebSocketAutoResponse(pair: { readonly request: string; readonly response: string }): void;
 }
+
+/** An R2 binding (`R2Bucket`). */
+export interface PlatformBucket {
+  put(key: string, value: string | Uint8Array): Promise<unknown>;
+  get(key: string): Promise<{ text(): Promise<string> } | null>;
+  /** Lists keys in order. A page may be short or empty although it is `truncated`. */
+  list(options: {
+    prefix: string;
+    cursor?: string;
+  }): Promise<{ objects: { key: string }[] } & ({ truncated: true; cursor: string } | { truncated: false })>;
+  /** Takes at most 1,000 keys. */
+  delete(keys: string[]): Promise<void>;
+}

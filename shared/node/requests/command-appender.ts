@@ -15,12 +15,14 @@ import { IMPORT_LABEL, IMPORT_SCHEMA } from "../state-machine/command-runner.ts"
 import { partsOf } from "../state-machine/command-text.ts";
 import { admissionOf, expiriesOf, knownLevelOf, runnerOf } from "../state-machine/hooks.ts";
 import { ExpiredDeletions } from "./expired-deletions.ts";
+import { firstChangeAfter } from "./first-change.ts";
 import { STORAGE_FULL } from "./refusals.ts";
 import { unappliedEntries } from "./unapplied-entries.ts";
 
 type AppenderContext = Uses<
   | "applier"
   | "diskQuota"
+  | "log"
   | "options"
   | "raft"
   | "reporter"
@@ -63,6 +65,8 @@ export class CommandAppender {
    */
   #barrier: LogIndex = 0;
   #term: Term = 0;
+  /** The period of `hold`, by the wall clock, because a quiet Durable Object's monotonic clock stands still. */
+  #hold: { readonly from: number; readonly to: number } | null = null;
 
   constructor(context: AppenderContext, peers: AppenderPeers) {
     this.#context = context;
@@ -76,6 +80,7 @@ export class CommandAppender {
 
   recordLeaderChange(): void {
     const { raft } = this.#context;
+    this.#hold = null;
     this.#runner?.dropPending();
     this.#barrier = raft.lastIndex;
     this.#term = raft.role === "Leader" ? raft.term : 0;
@@ -106,6 +111,19 @@ export class CommandAppender {
     if (this.#runner !== undefined && this.#context.applier.problem === null) this.#context.schedule();
   }
 
+  /**
+   * Keeps an object's commands out of the log until the next import, or for `durationMs`. They are refused as `not-ready`, so
+   * their nodes keep resending them. A hold in force is not extended, but 0 ends it.
+   */
+  hold(durationMs: number, wallTime: number): void {
+    if (durationMs === 0) this.#hold = null;
+    else if (!this.#isHeld(wallTime)) this.#hold = { from: wallTime, to: wallTime + durationMs };
+  }
+
+  #isHeld(wallTime: number): boolean {
+    return this.#hold !== null && wallTime >= this.#hold.from && wallTime < this.#hold.to;
+  }
+
   /** Appends a command. `awaitedBy` is the follower whose client waits for the result. */
   append(command: Payload, awaitedBy: NodeId | undefined, now: number): Appended {
     const { raft, applier, options } = this.#context;
@@ -114,6 +132,8 @@ export class CommandAppender {
     // need the newer level.
     const level = raft.configuration?.level ?? 0;
     if (!knowsLevel(this.#knownLevel, level)) return NOT_READY;
+    if (this.#hold !== null && command.schema !== IMPORT_SCHEMA && this.#isHeld(this.#context.lastWallTime))
+      return NOT_READY;
     if (command.origin !== null && this.#admission?.mayNeedCheck(command.schema, command.bytes)) {
       const reason = this.#admit(this.#admission, command, level, now);
       if (reason !== null) return { outcome: "refused", reason };
@@ -129,8 +149,12 @@ export class CommandAppender {
     const clusterId = raft.configuration?.clusterId;
     const change = runner.run(
       { ...this.#place, kind: "command", size: 0, ordinal: 0, data: command, clusterId },
-      options.isDurableObject ? MAX_ISOLATE_STATE_BYTES : undefined,
+      {
+        maxMemoryBytes: options.isDurableObject ? MAX_ISOLATE_STATE_BYTES : undefined,
+        hasChangedSince: (index) => firstChangeAfter(this.#context, index) !== null,
+      },
     );
+    if (command.schema === IMPORT_SCHEMA) this.#hold = null;
     const result = this.#proposeChange(change, command, awaitedBy, now);
     if (result.outcome === "appended" && change.bug !== undefined) this.#reportBug(command, change.bug);
     return result;

@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
+import type { LogIndex } from "../../raft/types.ts";
 import { crc32c } from "../../storage/crc32c.ts";
 import { sizeText } from "../../text/size-text.ts";
 import { joinBytes } from "../../util/join-bytes.ts";
@@ -10,17 +11,23 @@ import { PROTOTYPES } from "./kinds.ts";
 /**
  * An object's export. Every later release must import it.
  *
- *     {"format":1,"migrations":["v2"],"state":[[-1,[1],{"edit":1}],[0,null,"count",5]],"checksum":123}
+ *     {"format":1,"migrations":["v2"],"index":7,"state":[[-1,[1],{"edit":1}],[0,null,"count",5]],"checksum":123}
  *
  * `state` lists the edits (edits.ts) that replace any state with this one. The list is flat, because a shallow state can have
  * long chains of references, such as a linked list inside a Map. `checksum` is the CRC-32C of `migrations` followed by `state`,
- * both as `JSON.stringify` writes them, so an export survives reformatting.
+ * both as `JSON.stringify` writes them, so an export survives reformatting. `index` is the log index at which the state was read.
+ * It is optional, and outside the checksum, because release 0.12 imports this format without knowing it.
  */
 const FORMAT = 1;
 
 /** An export travels in one RPC, which Cloudflare limits to 32 MiB. */
 const MAX_EXPORT_BYTES = 32_000_000;
 const CHUNK_LENGTH = 64 << 10;
+/** Leaves a log that starts above an export's index as many safe integers again. */
+const MAX_INDEX = 2 ** 52;
+/** A guard is this byte, which UTF-8 never contains, and then a log index as a float. */
+const GUARD_MARK = 0xff;
+const GUARD_BYTES = 9;
 
 const encoder = new TextEncoder();
 
@@ -31,7 +38,7 @@ interface ParsedExport {
 }
 
 /** Encodes the result of `Mirror.dump`, and the tags of the migrations that it has had. */
-export function writeExport(dump: Iterable<Edit>, tags: readonly string[]): Uint8Array {
+export function writeExport(dump: Iterable<Edit>, tags: readonly string[], index?: LogIndex): Uint8Array {
   const migrations = JSON.stringify(tags);
   const chunks: Uint8Array[] = [];
   let bytes = 0;
@@ -42,7 +49,9 @@ export function writeExport(dump: Iterable<Edit>, tags: readonly string[]): Uint
     chunks.push(chunk);
     return chunk;
   };
-  append(`{"format":${FORMAT},"migrations":${migrations},"state":`);
+  append(
+    `{"format":${FORMAT},"migrations":${migrations},${index === undefined ? "" : `"index":${index},`}"state":`,
+  );
   let checksum = crc32c(encoder.encode(migrations));
   let pending = "[";
   for (const edit of dump) {
@@ -61,6 +70,30 @@ export function checkExportSize(bytes: number): void {
   if (bytes <= MAX_EXPORT_BYTES) return;
   const message = `the export is larger than the limit of ${sizeText(MAX_EXPORT_BYTES)}`;
   throw new RaftLiteError("state-too-large", message, { status: 413, details: { outcome: "none" } });
+}
+
+/**
+ * Returns an export's `index`, or 0 if it has none, without the memory that parsing would take. The pattern cannot match inside
+ * the state, where a user's field names are array items, and quotes in strings are escaped.
+ */
+export function indexOfExport(text: string): LogIndex {
+  const index = Number(/"index"\s*:\s*(\d+)/.exec(text)?.[1] ?? 0);
+  if (index > MAX_INDEX) throw badExport("the export is damaged: its index is too large");
+  return index;
+}
+
+/** Returns the bytes of an import that applies only if the state has not changed after the log index `unchangedSince`. */
+export function guardImport(bytes: Uint8Array, unchangedSince: LogIndex): Uint8Array {
+  const guard = new Uint8Array(GUARD_BYTES).fill(GUARD_MARK);
+  new DataView(guard.buffer).setFloat64(1, unchangedSince);
+  return joinBytes([guard, bytes]);
+}
+
+/** The inverse of `guardImport`. `unchangedSince` is null for a plain import. */
+export function splitGuard(bytes: Uint8Array): { bytes: Uint8Array; unchangedSince: LogIndex | null } {
+  if (bytes[0] !== GUARD_MARK) return { bytes, unchangedSince: null };
+  const unchangedSince = new DataView(bytes.buffer, bytes.byteOffset).getFloat64(1);
+  return { bytes: bytes.subarray(GUARD_BYTES), unchangedSince };
 }
 
 /** Decodes an export for a program with the migrations `knownTags`. Throws `bad-argument` with the cause. */

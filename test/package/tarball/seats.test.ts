@@ -120,6 +120,25 @@ test("bookings made in the seats example under `wrangler dev` can be backed up a
   expect(shell("node on-node.ts")).toBe("ann\n");
 });
 
+test("the seats example backs up, restores and undoes under `wrangler dev`", async ({ sandbox }) => {
+  const [port] = await sandbox.ports(1);
+  const url = `http://127.0.0.1:${port}`;
+  const stop = await wranglerDev(sandbox, project, port!);
+  const ask = (words: string, token = TOKEN) =>
+    JSON.parse(shell(`curl -s -H 'authorization: Bearer ${token}' ${url}/shows/friday${words}`));
+  bookAs(url, "ann", "1A");
+  const { key } = await until("the first backup", () => ask("/backups")[0]);
+  const before = new Date().toISOString();
+  bookAs(url, "bob", "1B");
+  expect(ask("/backups -X POST").key).toMatch(/^friday\//);
+  expect(ask(`/restore -d before=${before}`, "a-guess")).toEqual({ detail: "only for the admin" });
+  const { from, undo } = ask(`/restore -d before=${before}`);
+  expect([from, ask("")]).toEqual([key, { "1A": "booked" }]);
+  ask(`/restore -d key=${undo}`);
+  expect(ask("")).toEqual({ "1A": "booked", "1B": "booked" });
+  await stop();
+});
+
 test.skipIf(CHROMIUM === null)(
   "two users sign in and see each other's seats as taken, also after a restart",
   async ({ sandbox }) => {
@@ -189,7 +208,7 @@ describe("the `defineObject` guide", () => {
   let folder: string;
 
   beforeAll(() => {
-    folder = guideProject("objects", files, blocksOf(BACKUPS, "jsonc")[0]!);
+    folder = guideProject("objects", files, settings);
     const config = readFileSync(join(project, "vitest.config.ts"), "utf8");
     writeFileSync(join(folder, "vitest.config.ts"), config.replace("wrangler.toml", "wrangler.jsonc"));
   });
@@ -201,32 +220,26 @@ describe("the `defineObject` guide", () => {
     expect(shell("vitest run show.test", folder)).toMatch(/Tests +1 passed/);
   });
 
-  function backupProject(): string {
-    const backups = guideProject("backups", filesOf(BACKUPS), blocksOf(BACKUPS, "jsonc")[0]!);
-    onTestFinished(() => rmSync(backups, { recursive: true, force: true }));
-    return backups;
-  }
-
-  test("the backup recipe backs up and restores groups, also when R2, an import or the alarm fails", () => {
-    const backups = backupProject();
-    cpSync(join(folder, "vitest.config.ts"), join(backups, "vitest.config.ts"));
-    cpSync(join(import.meta.dirname, "backup-recipe.txt"), join(backups, "test/backups.test.ts"));
-    expect(shell("vitest run", backups)).toMatch(/Tests +15 passed/);
+  test("the backup guide's code compiles with its bucket", () => {
+    const config = { ...JSON.parse(settings), ...JSON.parse(`{${blocksOf(BACKUPS, "json")[0]}}`) };
+    const { "src/show.ts": show, "src/index.ts": index } = files;
+    const sources = { "src/show.ts": show!, "src/index.ts": index!, ...filesOf(BACKUPS) };
+    const site = guideProject("backups", sources, JSON.stringify(config));
+    onTestFinished(() => rmSync(site, { recursive: true, force: true }));
+    expect(shell("wrangler deploy --dry-run", site)).toMatch(/env\.COPIES \(show-copies\)/);
   });
 
-  test("the backup guide's curl commands reach its route for restores", async ({ sandbox }) => {
-    const [port] = await sandbox.ports(1);
-    const stop = await wranglerDev(sandbox, backupProject(), port!);
-    const [restore, undo] = blocksOf(BACKUPS, "sh").map((line) =>
-      shell(`URL=http://127.0.0.1:${port} ADMIN_TOKEN=${TOKEN}; ${line}`),
-    );
-    expect(restore).toContain("friday has no backup before 2027-01-04T09:00:00.000Z");
-    expect(undo).toContain("there is no backup friday/2027-01-04T09:30:02.530Z/undo");
-    await stop();
+  test("the backup recipe of 0.12 backs up and restores groups, also when R2, an import or the alarm fails", () => {
+    const recipe = join(project, "recipe");
+    onTestFinished(() => rmSync(recipe, { recursive: true, force: true }));
+    cpSync(join(CHECKOUT, "test/package/programs-0.12/workers/backups"), recipe, { recursive: true });
+    cpSync(join(folder, "vitest.config.ts"), join(recipe, "vitest.config.ts"));
+    cpSync(join(import.meta.dirname, "backup-recipe.txt"), join(recipe, "test/backups.test.js"));
+    expect(shell("vitest run", recipe)).toMatch(/Tests +15 passed/);
   });
 
   test("the guide's door tells its group who is there", async ({ sandbox }) => {
-    const config = JSON.parse(blocksOf(BACKUPS, "jsonc")[0]!);
+    const config = JSON.parse(settings);
     const storage = config.exports.Show;
     config.exports = { Room: storage, Door: storage };
     config.durable_objects.bindings = [

@@ -11,10 +11,13 @@ interface Deployment {
   readonly migrations?: string;
   /** The checkouts whose code the Worker, and each of A, B and C, run. */
   readonly folders?: readonly [string, string, string, string];
+  /** The ids of the members that fail every call. */
+  readonly down?: string;
 }
 
 function sourceOf({
   migrations = "",
+  down = "",
   folders = [CHECKOUT, CHECKOUT, CHECKOUT, CHECKOUT],
 }: Deployment): string {
   const imports = folders.flatMap((folder, at) =>
@@ -34,23 +37,29 @@ function sourceOf({
           while (count--) seats.set("seat-" + seats.size, { at: new Date(), note: crypto.randomUUID().repeat(19) });
           return seats.size;
         },
+        index: (_state, _argument, { index }) => index,
       },
       reads: { count: ({ seats }) => seats.size },
     };
-    const groupsOf = (main, worker) => worker.createRaftGroups(DurableObject, { env, machine: main.defineObject(definition) });
+    const groupsOf = (main, worker) => worker.createRaftGroups(DurableObject, { env, machine: main.defineObject(definition), backups: { bucket: "COPIES" } });
     const [shows, ...members] = [${folders.map((_, at) => `groupsOf(main${at}, worker${at})`)}];
     export class Member extends DurableObject {
       constructor(state, env) {
         super(state, env);
+        if (${JSON.stringify(down)}.includes(state.id.name[0])) throw new Error("down");
         return new members["ABC".indexOf(state.id.name[0])].Member(state, env);
       }
     }
     const saved = async () => await (await env.COPIES.get("copy")).text();
+    const withoutIndex = (text) => text.replace(/"index":\\d+,/, "");
     const steps = {
       ping: async () => "pong",
       save: async (name) => (await env.COPIES.put("copy", await shows.export(name))).size,
       restore: async (name) => await shows.import(name, await saved()),
-      equals: async (name) => (await shows.export(name)) === (await saved()),
+      equals: async (name) => withoutIndex(await shows.export(name)) === withoutIndex(await saved()),
+      backUp: async (name) => Boolean(await shows.backUp(name)),
+      backups: async (name) => (await shows.backups(name)).length,
+      goBack: async (name) => Boolean((await shows.restore(name, { before: Date.now() })).undo),
     };
     export default {
       async fetch(request) {

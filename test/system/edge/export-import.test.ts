@@ -34,6 +34,9 @@ test("an object of 7 MB goes through R2 and back, while its members and the Work
     await ask("friday/book/1"),
     await ask("friday/restore"),
     await ask("friday/equals"),
+    await ask("friday/backUp"),
+    await ask("friday/book/1"),
+    await ask("friday/goBack"),
   ])().finally(() => {
     isDone = true;
   });
@@ -43,7 +46,15 @@ test("an object of 7 MB goes through R2 and back, while its members and the Work
     await ask("friday/ping");
   }
   await annotate(`peak: ${Math.round(peak / 1e6)} MB`);
-  expect(await results).toEqual([expect.toSatisfy((bytes) => bytes > 7e6), 10_001, "done", true]);
+  expect(await results).toEqual([
+    expect.toSatisfy((bytes) => bytes > 7e6),
+    10_001,
+    "done",
+    true,
+    true,
+    10_001,
+    true,
+  ]);
   expect(peak).toBeLessThan(128e6);
   await deploy();
   expect(await ask("friday/equals")).toBe(true);

@@ -41,7 +41,8 @@ describe.concurrent("export and import", () => {
     await expect(stage.groups.import("room", "{}")).rejects.toMatchObject({ code: "bad-argument" });
     await expect(stage.groups.export("room")).rejects.toMatchObject({ status: 404 });
     await stage.groups.import("room", text);
-    expect(await stage.groups.export("room")).toBe(text);
+    const [before, after] = [text, await stage.groups.export("room")].map((one) => JSON.parse(one));
+    expect(after).toEqual({ ...before, index: expect.toSatisfy((index) => index > before.index) });
   });
 
   it("other machines and arguments are rejected with advice", async () => {

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { defineObject, defineStateMachine } from "../../../../exports/main.ts";
 import { IMPORT_SCHEMA } from "../../../../shared/node/state-machine/command-runner.ts";
-import { writeExport } from "../../../../shared/programs/objects/export-format.ts";
+import { indexOfExport, writeExport } from "../../../../shared/programs/objects/export-format.ts";
 import { Mirror } from "../../../../shared/programs/objects/mirror.ts";
 import { stateToText } from "../../../../shared/util/state-text.ts";
 import { Random } from "../../../../sim/random.ts";
@@ -22,7 +22,7 @@ const programOf = (options: object = {}) =>
     initial: (): Untyped => ({ count: 0 }),
     commands: {
       add: (state) => ++state.count,
-      shuffle: (state, seed: string) => changeAtRandom(state, new Random(0, seed)),
+      shuffle: (state, seed: string) => changeAtRandom(state.random, new Random(0, seed)),
     },
     ...options,
   });
@@ -34,10 +34,12 @@ const exportFrom = async (world: ObjectWorld, at = world.leader) =>
 const alone = (options?: object) => ObjectWorld.start(programOf(options), undefined, ["A"]);
 
 test.each(seeds(10))("random states of every type survive (seed %d)", { tags: "long" }, async (seed) => {
-  const world = await ObjectWorld.start(programOf());
-  const model = { count: 0 };
+  // A command may store NaN only if the state has one already.
+  const initial = () => ({ nan: Number.NaN, random: { count: 0 } });
+  const world = await ObjectWorld.start(programOf({ initial }));
+  const model = initial();
   for (let round = 0; round < 25; round++) {
-    changeAtRandom(model, new Random(0, `${seed} ${round}`));
+    changeAtRandom(model.random, new Random(0, `${seed} ${round}`));
     await world.call(`shuffle "${seed} ${round}"`);
     const text = await exportFrom(world, world.followers[0]);
     await world.call(`shuffle "${round}"`);
@@ -58,11 +60,12 @@ test("the deepest state, and a chain of references that is longer still, survive
   expect(await world.look(({ state }) => state.links[1998].next === state.links[1999])).toBe(true);
 });
 
-test("the stored export of format 1 is imported, also as an editor on Windows saves it", async () => {
-  const text = readFileSync(
-    new URL("../../../system/compat/released-data/object-export-1.json", import.meta.url),
-    "utf8",
-  );
+test.for([
+  ["object-export-1.json", 0],
+  ["object-export-1-indexed.json", 41],
+] as const)("the stored %s is imported, also as an editor on Windows saves it", async ([file, index]) => {
+  const text = readFileSync(new URL(`../../../system/compat/released-data/${file}`, import.meta.url), "utf8");
+  expect(indexOfExport(text)).toBe(index);
   const seat = { at: new Date(5), who: "Zoë\ud800" };
   const state = {
     seats: new Map([["1A", seat]]),
