@@ -16,6 +16,10 @@ const FORGET_AFTER_MS = 1000;
 const TURNS_PER_WRITE = 4;
 /** Every other request counts as much as the largest small write. */
 const REQUEST_COST = 32;
+/** Writes above this cost count with its square. They are far from small ones, which gain much from a short queue of them. */
+const NEARLY_SMALL_COST = 2 * REQUEST_COST;
+/** Even a tenth of a core changes a key in less time. The rest of a longer flight was spent on work that is not counted. */
+const MAX_MS_PER_COST = 0.5;
 
 export interface Moment {
   readonly now: number;
@@ -114,10 +118,12 @@ export class WriteWindow {
   }
 
   /** Estimates the share of large writes in the node's work while `write` was in flight. */
-  #shareOfWork(write: WriteInFlight, { requests }: Moment): number {
+  #shareOfWork(write: WriteInFlight, { now, requests }: Moment): number {
     const cost = Math.max(write.totalCost, this.#cost);
-    const others = Math.max(0, requests - write.requests - Math.max(write.count, this.#count));
-    return cost / (cost + REQUEST_COST * others);
+    const count = Math.max(write.count, this.#count);
+    const own = cost * Math.max(1, cost / count / NEARLY_SMALL_COST);
+    const others = REQUEST_COST * Math.max(0, requests - write.requests - count);
+    return Math.min(own / (own + others), (MAX_MS_PER_COST * cost) / Math.max(1, now - write.now));
   }
 
   /** Returns the longest wait of a turn while `write` was in flight, or in the flight before. */

@@ -79,6 +79,7 @@ test("the window grows at most fourfold, and starts afresh after a pause", () =>
 test.for([
   ["alone", { busyMs: 1000, turnWaitMs: 0, requests: 0 }],
   ["beside a few requests, on a throttled CPU", { busyMs: 1000, turnWaitMs: 900, requests: 20 }],
+  ["beside many small requests", { busyMs: 1000, turnWaitMs: 300, requests: 1000 }],
 ] as const)("large writes that keep the node busy close the window, %s", ([, meanwhile]) => {
   const window = new WriteWindow(DEFAULT_WRITE_QUEUE_LIMITS);
   expect([0, 1000].map((now) => flight(window, now, 1000, meanwhile))).toEqual([4, 2]);
@@ -106,6 +107,11 @@ function flightsBeside(beside: (writes: number) => { ms: number; requests: numbe
 test("the window does not shrink when other requests begin to saturate the CPU", () => {
   const sizes = flightsBeside((writes) => ({ ms: 1000 + writes, requests: 1000, turnWaitMs: 300 }));
   expect(Math.min(...sizes)).toBe(sizes[0]);
+});
+
+test.for([0, 1])("the window stays open beside costly work that counts as %i requests", (requests) => {
+  const sizes = flightsBeside((writes) => ({ ms: 1000 + writes, requests, turnWaitMs: 300 }));
+  expect(Math.min(...sizes)).toBeGreaterThan(30);
 });
 
 test("the window shrinks for a slow disk, although reads fill the CPU meanwhile", () => {
