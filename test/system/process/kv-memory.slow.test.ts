@@ -41,11 +41,15 @@ async function kv(...words: string[]): Promise<string> {
   return running.stdout;
 }
 
-test("keys that do not fit into the heap are imported and exported", { timeout: 300_000 }, async () => {
+test("keys that do not fit into the heap are imported, exported and measured", {
+  timeout: 300_000,
+}, async () => {
   const file = join(sandbox.directory, "keys");
   writeFileSync(file, TEXT);
   await kv("import", file);
   expect((await kv("export")) === TEXT).toBe(true);
+  const folders = JSON.parse(await kv("du", "--json")) as { keys: number }[];
+  expect(folders.reduce((sum, { keys }) => sum + keys, 0)).toBe(ROWS.length);
   writeFileSync(file, await (await fetch(`${url}/v1/backup`)).bytes());
   expect((await kv("export", "--from", file)) === TEXT).toBe(true);
 });
