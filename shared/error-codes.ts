@@ -77,6 +77,8 @@ type ListedCode =
   | "call-id-reused"
   | "older-members"
   | "last-voter"
+  | "not-a-voter"
+  | "member-unreachable"
   | "no-majority"
   | "chaos-refused"
   | "storage-full"

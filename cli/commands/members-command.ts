@@ -1,22 +1,24 @@
 import type { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { hasCode } from "../../shared/errors.ts";
+import { hasCode, RaftLiteError } from "../../shared/errors.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import { callingCommand, clusterUrls, givenToken } from "../support/cluster/cluster-flags.ts";
-import { chooseNode, chosenFirst, firstReached } from "../support/cluster/http-json.ts";
+import { chooseNode, chosenFirst, firstReached, requestJson } from "../support/cluster/http-json.ts";
 import { membersAt, requestMembers } from "../support/cluster/member-requests.ts";
+import { failure } from "../support/cluster/reply-text.ts";
 import { print } from "../support/terminal/output.ts";
 import { commandLine } from "../support/terminal/shell-text.ts";
 import { textTable } from "../support/terminal/text-table.ts";
 
 /** The timeout allows for a leadership transfer, which precedes the removal of a leader. */
 const REMOVE_TIMEOUT_MS = 30_000;
+const TRANSFER_TIMEOUT_MS = 15_000;
 
-/** `raft-lite members`: lists the members of a cluster, or removes one. */
+/** `raft-lite members`: lists the members of a cluster, removes one, or transfers leadership. */
 export function membersCommand(): Command {
   return callingCommand("members")
     .alias("member")
-    .summary("list or remove the cluster's members")
+    .summary("list or remove the cluster's members, or transfer leadership")
     .description("list the cluster's members, as reported by the leader")
     .argument("[url...]", "nodes to try until one responds; same as --url")
     .option("--json", "print JSON")
@@ -36,7 +38,8 @@ export function membersCommand(): Command {
         flags.json,
       );
     })
-    .addCommand(removeCommand());
+    .addCommand(removeCommand())
+    .addCommand(transferCommand());
 }
 
 function removeCommand(): Command {
@@ -62,6 +65,31 @@ function removeCommand(): Command {
       });
       if (!flags.json) print([`Removed member ${id}`]);
       printMembers(members, flags.json);
+    });
+}
+
+function transferCommand(): Command {
+  return callingCommand("transfer")
+    .description("move leadership to another voter, and wait until it leads")
+    .argument("[id]", "member ID; default: the voter that is most up to date")
+    .option("--json", "print JSON")
+    .action(async (id: string | undefined, _flags: unknown, command: Command) => {
+      if (id === "") throw usageError("the member ID is empty; omit it to let the leader choose");
+      const { json } = command.optsWithGlobals<{ json?: boolean }>();
+      const token = givenToken(command);
+      const url = await chooseNode(clusterUrls(command));
+      const query = `id=${encodeURIComponent(id ?? "")}&timeout=${TRANSFER_TIMEOUT_MS}`;
+      const request = { method: "POST", token, timeoutMs: 2 * TRANSFER_TIMEOUT_MS } as const;
+      const reply = await requestJson(`${url}/v1/operator/raft/transfer-leader?${query}`, request);
+      if (reply.status !== 200) {
+        const error = failure(url, reply);
+        if (!hasCode(error, "unknown-route")) throw error;
+        const advice = "upgrade it, or stop the leader, which then hands over";
+        throw new RaftLiteError("older-members", `${url} is not a node of release 0.13 or later; ${advice}`);
+      }
+      const members = await membersAt(url, token);
+      if (!json) print([`Member ${members.find(({ state }) => state === "Leader")?.id} is the leader`]);
+      printMembers(members, json);
     });
 }
 

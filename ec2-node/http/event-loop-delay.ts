@@ -10,11 +10,25 @@ const INTERVAL_MS = 100;
 export class EventLoopDelay {
   readonly histogram = new DurationHistogram();
   readonly #timer = setInterval(() => this.#sample(), INTERVAL_MS).unref();
+  readonly #onSample: (lateMs: number) => void;
   #sampledAt = performance.now();
+
+  constructor(onSample: (lateMs: number) => void) {
+    this.#onSample = onSample;
+  }
+
+  /** Takes the next sample now if its timer is overdue. */
+  catchUp(): void {
+    if (performance.now() - this.#sampledAt <= INTERVAL_MS) return;
+    this.#sample();
+    this.#timer.refresh();
+  }
 
   #sample(): void {
     const now = performance.now();
-    this.histogram.add(Math.max(0, now - this.#sampledAt - INTERVAL_MS));
+    const lateMs = Math.max(0, now - this.#sampledAt - INTERVAL_MS);
+    this.histogram.add(lateMs);
+    this.#onSample(lateMs);
     this.#sampledAt = now;
   }
 

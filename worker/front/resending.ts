@@ -19,7 +19,7 @@ const KEYED_WRITES =
   /^\/(command|client|client_command|v1\/(kv(\/.*)?|txn|session\/(destroy|renew)\/.*|object\/.*))\/?$/;
 /** The routes at which the body decides whether the request writes. */
 const READS_IN_BODY = /^\/(command|client|client_command|v1\/txn)$/;
-const UNKEYED_WRITES = /^\/v1\/(session\/create|members\/.*)\/?$/;
+const UNKEYED_WRITES = /^\/v1\/(session\/create|members\/.*|operator\/raft\/transfer-leader)\/?$/;
 
 /** Whether the request's path is that of a built-in route. */
 export function isBuiltIn(request: Request): boolean {

@@ -24,6 +24,8 @@ const USUAL: readonly (readonly [typed: RegExp, meant: string])[] = [
   [/^(info|ping|leader|endpoint|cluster)$/, "status"],
   [/^(peers|nodes|operator)$/, "members"],
   [/^(leave|force-leave)$/, "members remove ID"],
+  [/^(members? )?(move-leader|transfer-leader(ship)?|step-?down)$|^transfer$/, "members transfer ID"],
+  [/^(du|kv (size|usage))$/, "kv du PREFIX"],
   [/^join$/, "node --id ID --join URL"],
   [/^(agent|server|serve)$/, "node --id ID"],
   [/^--(id|peers)$/, "node --id ID --port PORT --peers LIST"],

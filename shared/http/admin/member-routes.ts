@@ -1,6 +1,7 @@
 import { checkedCallOf } from "../call.ts";
+import { inScope } from "../consul/scope.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
-import { requestOptions } from "../parameters.ts";
+import { badParameter, requestOptions } from "../parameters.ts";
 import { jsonReply } from "../reply.ts";
 
 /** GET /v1/members: all members, as the leader sees them. Any node answers. */
@@ -11,6 +12,21 @@ export function membersRoute(context: RouteContext): RouteHandler {
 /** DELETE /v1/members/ID: removes the member, then responds with the remaining members. */
 export function removeMemberRoute(context: RouteContext): RouteHandler {
   return (request) => answer(context, request, request.params.id ?? "");
+}
+
+/** POST /v1/operator/raft/transfer-leader[?id=ID], as in Consul. Responds once the new leader leads. */
+export function transferRoute({ node, host, audit }: RouteContext): RouteHandler {
+  return inScope(async (request) => {
+    checkedCallOf(request.parameters, request.headers);
+    // To ignore `?ID=B` would move leadership to any voter.
+    const ids = [...request.parameters].filter(([name]) => name.toLowerCase() === "id");
+    if (ids.length > 1) throw badParameter("id", "the parameter id is repeated; name one member");
+    const to = ids[0]?.[1] || null;
+    const done = node.members({ transferTo: to }, requestOptions(request).timeoutMs);
+    audit?.(request, { op: "transfer-leader", member: to }, done);
+    await done;
+    return jsonReply(host, { Success: true });
+  });
 }
 
 async function answer({ node, host, audit }: RouteContext, request: RoutedRequest, remove: string | null) {

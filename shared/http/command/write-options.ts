@@ -20,7 +20,8 @@ export function writeOptions(context: RouteContext, request: RoutedRequest): Wri
   // The commands of other state machines all keep their order.
   if (!("store" in context) || node.queueWrite === undefined) return options;
   const connection = host.connectionOf?.(request);
-  if (connection === undefined) return { ...options, mayWait: true };
+  const { timing } = request;
+  if (connection === undefined) return { ...options, mayWait: true, timing };
   const inOrder = new Promise<void>((resolve) => (host.defer ?? nextTurn)(resolve));
-  return { ...options, mayWait: true, connection, inOrder };
+  return { ...options, mayWait: true, timing, connection, inOrder };
 }

@@ -219,7 +219,8 @@ export class WriteQueue {
   }
 
   #remove(write: WaitingWrite): void {
-    const { call } = write.options;
+    const { call, timeoutMs, timing } = write.options;
+    if (timing !== undefined) timing.queuedMs += this.#context.clock.now() - (write.deadline - timeoutMs);
     this.#waiting.remove(write);
     this.#count(write, -1);
     if (call !== undefined) removeFrom(this.#ofCalls, call.id, write);

@@ -396,7 +396,13 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[
     count("requestTerm", "term"),
   ],
   TimeoutNow: [term],
-  MembersRequest: [count("call"), field("remove", "nameOrNull"), last("storeId", "name")],
+  MembersRequest: [
+    count("call"),
+    field("remove", "nameOrNull"),
+    last("storeId", "name"),
+    last("transferTerm", "count"),
+    last("transferTo", "name"),
+  ],
   MembersResponse: [
     count("call"),
     { read: readMembers },

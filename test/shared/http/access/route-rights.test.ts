@@ -129,6 +129,7 @@ test.each(Object.entries(OPEN))("only the expected routes have the access level 
 
 test.each([
   ["/v1/members/:id", "all", STORE],
+  ["/v1/operator/raft/transfer-leader", "all", STORE],
   ["/v1/backup", "read-all", STORE],
   ["/command", "all", null],
 ])("%s needs the right `%s`", (path, right, store) => {
