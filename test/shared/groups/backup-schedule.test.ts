@@ -118,6 +118,30 @@ test.for([
   });
 });
 
+test("a deposed leader's late failure causes neither a warning nor a second backup", async () => {
+  const { platform, bucket, room, health } = openBackedUpGroups();
+  bucket.disturb = async () => {
+    bucket.disturb = () => undefined;
+    platform.down.add("A");
+    await pause(45_000);
+    throw new Error("put: Access Denied (10003)");
+  };
+  await platform.run(async () => {
+    await room.note("first");
+    await pause(1000);
+    await room.notes();
+    await pause(2 * MINUTE);
+    expect([bucket.objects.size, platform.logs.some((line) => line.includes("Access Denied"))]).toEqual([
+      1,
+      true,
+    ]);
+    platform.down.clear();
+    await room.notes();
+    await pause(MINUTE);
+    expect([(await health()).warning, bucket.objects.size]).toEqual([undefined, 1]);
+  });
+});
+
 test("a missing binding is reported, and the backup follows once it is deployed", async () => {
   const { platform, bucket, room, deploy } = openBackedUpGroups({ bucket: "TYPO" });
   await platform.run(async () => {

@@ -58,7 +58,7 @@ export class HibernatingPlatform {
     env: never,
   ) => object;
   readonly random = new Random(SEED, expect.getState().currentTestName ?? "");
-  /** The ids of the members that receive neither calls nor alarms. */
+  /** The ids of the members that neither receive nor make calls, and get no alarms. */
   readonly down = new Set<string>();
   /** For a member's id, how its next alarm is lost: the platform keeps the past time, or drops it. */
   readonly losesAlarm = new Map<string, "kept" | "dropped">();
@@ -182,6 +182,8 @@ export class HibernatingPlatform {
     const sent = method === "fetch" ? args : structuredClone(args);
     const { promise, resolve } = Promise.withResolvers<unknown>();
     const deliver = async () => {
+      if (caller !== undefined && this.down.has(caller.object.name[0]!))
+        throw new Error("Network connection lost.");
       this.onCall(name, sent[0] as object, "request");
       const response = await this.#deliver(this.#objectOf(name), method, sent);
       this.onCall(name, sent[0] as object, "response");

@@ -133,7 +133,9 @@ export class BackupSchedule {
   #merge(given: BackupProgress, term = this.#progress.term): void {
     const own = this.#progress;
     const other = withoutFutureTimes(given);
-    const { triedAt, failingSince } = other.triedAt > own.triedAt ? other : own;
+    // A deposed leader can fail after its successor has made the backup, so the later backup counts before the later attempt.
+    const isLater = other.time === own.time ? other.triedAt > own.triedAt : other.time > own.time;
+    const { triedAt, failingSince } = isLater ? other : own;
     const index = Math.max(own.index, other.index);
     const time = Math.max(own.time, other.time);
     if (index === own.index && time === own.time && triedAt === own.triedAt) return;
@@ -167,7 +169,7 @@ export class BackupSchedule {
     this.#isRunning = true;
     try {
       const { term } = node.lastEntry;
-      if (this.#progress.term === term) await this.#backUp();
+      if (this.#progress.term === term) await this.#backUp(node, term);
       else {
         // An earlier leader may have made a backup while this member was down.
         await this.#learnFromPeers();
@@ -182,12 +184,14 @@ export class BackupSchedule {
     this.poll();
   }
 
-  async #backUp(): Promise<void> {
+  async #backUp(node: RaftNode, term: Term): Promise<void> {
     const name = this.#group.name();
     const before = this.#progress;
     let saved: Pick<BackupProgress, "index" | "time"> | undefined;
     try {
       const { bytes, index } = await this.#group.readState();
+      // A resumed leader may learn only from this read that it was replaced, and its successor may have made the backup.
+      if (node.leader !== node.id || node.lastEntry.term !== term) return;
       const time = Date.now();
       // A deleted group has nothing to save.
       if (bytes !== null) await this.#bucket.save(name, bytes, time);
