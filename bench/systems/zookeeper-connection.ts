@@ -68,7 +68,12 @@ export class ZooKeeperConnection {
     if (!this.#isReading) this.#flush();
   }
 
+  /** The requests of one tick share a write, as in the other systems' libraries. */
   ask(call: Buffer): Promise<Buffer> {
+    if (this.#socket.writableCorked === 0) {
+      this.#socket.cork();
+      process.nextTick(() => this.#socket.uncork());
+    }
     return new Promise((resolve, reject) => {
       this.call(call, (reply) => (reply instanceof Error ? reject(reply) : resolve(reply)));
     });

@@ -21,8 +21,9 @@ export type StartRequest = (url: string, target: string, options: RequestOptions
 /** Creates a pool of kept-open connections. `ca` replaces Node's trusted authorities. An idle connection keeps no process alive. */
 export function connectionPool(ca: string | undefined): StartRequest {
   const agents = new Map<boolean, Agent>();
+  const urls = new Map<string, URL>();
   return (url, target, options) => {
-    const { protocol, hostname, port, pathname } = new URL(url);
+    const { protocol, hostname, port, pathname } = getOrAdd(urls, url, () => new URL(url));
     const usesTls = protocol === "https:";
     // Importing node:http would load Node's whole fetch implementation.
     const http = process.getBuiltinModule(usesTls ? "node:https" : "node:http");

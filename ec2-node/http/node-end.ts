@@ -21,6 +21,7 @@ import { defer } from "../defer.ts";
 import { FastPathHeaders, FastPathRequest } from "./fast-path-request.ts";
 import { nodeHttpHost } from "./http-host.ts";
 import { discard, PlainResponse } from "./plain-response.ts";
+import { callCanceled, ResponseRoom } from "./response-room.ts";
 import type { ResponseReader, UnreadAnswers } from "./unread-answers.ts";
 import type { Uploads } from "./uploads.ts";
 import { noRoomForUpload } from "./uploads.ts";
@@ -75,6 +76,7 @@ export class NodeEnd implements ResponseReader {
   /** The long body, or part of one, that each call is sending. */
   readonly #unsent = new Map<ServedCall, string | Uint8Array>();
   #unsentBytes = 0;
+  readonly #room = new ResponseRoom();
   /** Includes canceled calls whose handlers are still running. */
   #callsBytes = 0;
   #lastId = 0;
@@ -188,6 +190,9 @@ export class NodeEnd implements ResponseReader {
   #handle(call: ServedCall, request: FastPathRequest): void {
     const { method, target } = request;
     request.socket = this.#channel.socket;
+    if (method === "GET")
+      request.roomFor = (bytes) =>
+        this.#calls.has(call.id) ? this.#room.take(bytes, call.onEnd) : Promise.reject(callCanceled());
     if (MAY_BLOCK.test(target)) {
       const hangUp = new AbortController();
       request.signal = hangUp.signal;

@@ -13,6 +13,8 @@ export interface HttpRequest {
   readonly body: ReadableStream<Uint8Array> | Uint8Array | null;
   /** Aborted when the client disconnects. */
   readonly signal?: AbortSignal | undefined;
+  /** @internal Announces a large response. Returns a promise if the client must first read earlier ones on its connection. */
+  readonly roomFor?: ((bytes: number) => Promise<void> | undefined) | undefined;
 }
 
 /** @internal The headers that affect a write, and that few requests have. */

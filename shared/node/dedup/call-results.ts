@@ -32,7 +32,12 @@ export function outcomeToText(outcome: FirstOutcome, maxLength: number): string 
   let text = "";
   try {
     // Every node runs this code for every client call, so simple results avoid `stateToText`, which is several times slower.
-    const simple = stored.isResult || schema === undefined ? null : simpleText(result, [outcome], maxLength);
+    const isPlain = !stored.isResult && schema !== undefined;
+    if (isPlain && isSmallJson(result, [])) {
+      text = JSON.stringify({ index, ordinal, term, schema, result });
+      return text.length > maxLength ? null : text;
+    }
+    const simple = isPlain ? simpleText(result, [outcome], maxLength) : null;
     const parts =
       simple === null
         ? stateToText(stored, true)
@@ -45,6 +50,28 @@ export function outcomeToText(outcome: FirstOutcome, maxLength: number): string 
     return null;
   }
   return text;
+}
+
+/**
+ * Whether the value has no text, no list and no repeated object, like the result of a put. `JSON.stringify` then writes what
+ * `simpleText` would, in half the time.
+ */
+function isSmallJson(value: unknown, seen: object[]): boolean {
+  if (typeof value === "number") return Number.isFinite(value) && !Object.is(value, -0);
+  if (typeof value !== "object" || value === null) return value === null || typeof value === "boolean";
+  if (seen.includes(value) || seen.push(value) > MAX_SIMPLE_PARTS || "toJSON" in value) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  const isSingle = prototype === Array.prototype && (value as unknown[]).length === 1;
+  if (!isSingle && (prototype !== Object.prototype || Object.getOwnPropertySymbols(value).length > 0))
+    return false;
+  const names = Object.keys(value);
+  if (isSingle ? names.length !== 1 || names[0] !== "0" : names.length > MAX_SIMPLE_PARTS) return false;
+  for (const name of names) {
+    const field: unknown = Object.getOwnPropertyDescriptor(value, name)!.value;
+    if (name[0] === "$" || name === "__proto__" || (field !== true && !isSmallJson(field, seen)))
+      return false;
+  }
+  return true;
 }
 
 /**

@@ -6,8 +6,11 @@ import type { AppliedCalls } from "../dedup/applied-calls.ts";
 import { MAX_CALL_MS } from "../defaults.ts";
 import { callExpiredError, callTooEarlyError, tooManyCallsError } from "./refusals.ts";
 
-/** The maximum number of unexpired call ids, in a process and in a Durable Object. Each takes about 300 bytes with its result. */
-export const MAX_CALLS = { process: 500_000, durableObject: 100_000 } as const;
+/**
+ * The maximum number of unexpired call ids, in a process and in a Durable Object. With its result, each takes about 170 bytes of
+ * storage. In memory it takes 20, or 300 for an object.
+ */
+export const MAX_CALLS = { process: 1_000_000, durableObject: 100_000 } as const;
 /**
  * The maximum number of call ids whose expiry time (`until`) is too far ahead, because the client's clock is wrong. A small
  * limit is enough: a client learns the cluster's time from its first response, and computes later expiry times from that.

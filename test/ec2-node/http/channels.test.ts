@@ -172,6 +172,15 @@ describe("a node's memory is bounded", { tags: "long" }, () => {
     expect([admit.mock.calls.length, admitted.length < 500]).toEqual([2_000, true]);
   });
 
+  test("for a burst of reads of large values, which wait instead of being refused", async () => {
+    const { socket, set, response, responses } = await open();
+    set("x", "v".repeat(500_000));
+    socket.write(Buffer.concat([gets(130), frame(129, CANCEL), frame(131, LAST, "GET /v1/kv/absent")]));
+    await response(130);
+    expect([...responses.keys()].indexOf(131)).toBeLessThan(100);
+    expect([...responses.values()].filter(({ status }) => status === 200)).toHaveLength(129);
+  });
+
   test("for a flood of calls that are canceled at once, and the node's other work goes on", async () => {
     let [running, inTurn, mostInTurn] = [0, 0, 0];
     const { socket, response } = await openWith(() => {

@@ -42,6 +42,6 @@ test("a call with a far-future expiry does not delay the expiry of other call id
 });
 
 test("a full table of call ids rejects calls until its ids expire, even if no entry is applied meanwhile", () => {
-  const full = { size: 500_000, countBeyond: (time: number) => (time <= NOW ? 500_000 : 0) };
+  const full = { size: 1_000_000, countBeyond: (time: number) => (time <= NOW ? 1_000_000 : 0) };
   expect([codeOf(NOW + 9000, full), codeOf(NOW + 9000, full, NOW + 1)]).toEqual(["overloaded", undefined]);
 });
