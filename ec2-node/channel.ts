@@ -59,6 +59,8 @@ interface LongBody {
 
 /** One end of a channel. The frames of one tick share a write. */
 export class Channel {
+  /** The channels that the next tick flushes. One change may reach thousands. */
+  static readonly #due: Channel[] = [];
   readonly socket: Socket;
   sentBytes = 0;
   readBytes = 0;
@@ -146,11 +148,13 @@ export class Channel {
 
   /** A tick that a microtask schedules runs after all microtasks, and so after every call that this turn has resumed. */
   #flushSoon(): void {
-    if (!this.#isDue) void RESOLVED.then(this.#flushNext);
+    if (!this.#isDue && Channel.#due.push(this) === 1) void RESOLVED.then(() => nextTick(Channel.#flushDue));
     this.#isDue = true;
   }
 
-  readonly #flushNext = (): void => nextTick(this.#flush);
+  static #flushDue(): void {
+    for (const channel of Channel.#due.splice(0)) channel.#flush();
+  }
 
   readonly #flush = (): void => {
     const { socket } = this;
@@ -158,19 +162,24 @@ export class Channel {
     if (socket.destroyed) return;
     if (this.#unconfirmedBytes > 0) this.#output += frameHeader(this.#unconfirmedBytes, RECEIPT, 0, 0);
     this.#unconfirmedBytes = 0;
-    socket.cork();
-    // The buffer is checked too, because receipts can be forged.
-    while (this.#piece === null && socket.writableLength < MAX_BUFFERED_BYTES && this.#addPiece());
+    if (this.#hasNextPiece) {
+      socket.cork();
+      // The buffer is checked too, because receipts can be forged.
+      while (this.#hasNextPiece && socket.writableLength < MAX_BUFFERED_BYTES) this.#addPiece();
+      socket.uncork();
+    }
     if (this.#output !== "") this.#write();
-    socket.uncork();
   };
 
-  /** Passes the next piece to the window. Returns false if there is none. */
-  #addPiece(): boolean {
+  get #hasNextPiece(): boolean {
+    return this.#piece === null && this.#queues[0].size + this.#queues[1].size > 0;
+  }
+
+  /** Passes the next piece to the window. */
+  #addPiece(): void {
     const other = this.#turn === 0 ? 1 : 0;
     if (this.#queues[other].size > 0) this.#turn = other;
     const queue = this.#queues[this.#turn];
-    if (queue.size === 0) return false;
     const body = queue.values().next().value!;
     const { id, kind, rest, onSent } = body;
     const left = Math.min(rest.length, PIECE_BYTES);
@@ -182,7 +191,6 @@ export class Channel {
       queue.set(id, body);
     }
     this.#window.add(rest.subarray(0, left));
-    return true;
   }
 
   #addSlice(slice: Buffer): void {
@@ -203,7 +211,7 @@ export class Channel {
     const onWritten = (error?: Error | null): void => {
       if (error) return;
       for (const onSent of callbacks) onSent();
-      if (this.#piece === null && this.#queues[0].size + this.#queues[1].size > 0) this.#flushSoon();
+      if (this.#hasNextPiece) this.#flushSoon();
     };
     if (slice === undefined) socket.write(output, "latin1", onWritten);
     else {
