@@ -146,7 +146,7 @@ class Link {
       const plainMs = response.statusCode! < 500 ? DECLINED_MS : FAILED_MS;
       // Once the body is read, the first call can use this connection.
       response.on("error", () => undefined).resume();
-      request.on("close", () => queueMicrotask(() => settle(plainMs)));
+      request.on("close", () => void Promise.resolve(plainMs).then(settle));
     });
     request.on("upgrade", (response, socket, early) => {
       if (response.headers.upgrade !== CHANNEL_PROTOCOL) {
