@@ -14,6 +14,11 @@ export function afterTurn(task: () => void): void {
   void scheduler.yield().then(task);
 }
 
+/** Lets other work run instead of sleeping: waits one turn of the event loop for each millisecond. */
+export async function skipTurns(ms: number, signal: AbortSignal): Promise<void> {
+  for (let turn = 0; turn < ms && !signal.aborted; turn++) await scheduler.yield();
+}
+
 /** Runs `task` after `ms`, without keeping the process alive. Returns a function that cancels it. */
 export function afterDelay(task: () => void, ms = 0): () => void {
   const cancel = new AbortController();

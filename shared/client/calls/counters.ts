@@ -33,6 +33,11 @@ export class Counters {
   /** Where calls cannot share writes, they take turns after a conflict. */
   readonly #contended = new CallOrder();
   readonly #pacing = new Pacing();
+  readonly #pause: typeof sleep;
+
+  constructor(pause: typeof sleep = sleep) {
+    this.#pause = pause;
+  }
 
   increment(caller: Caller, key: string, { by = 1, expireInMs, signal }: IncrementOptions): Promise<number> {
     checkKey(key);
@@ -59,8 +64,9 @@ export class Counters {
         // After a timeout or abort, the call has already been rejected.
         await ticket.untilFirst(first.deadline.signal).catch(() => undefined);
       }
-      pauseMs = Math.max(pauseMs, this.#pacing.waitMs(key));
-      if (pauseMs >= 1) await sleep(pauseMs, first.deadline.signal);
+      // A pause for other clients must leave time for the attempt.
+      pauseMs = Math.max(pauseMs, Math.min(this.#pacing.waitMs(key), first.deadline.remainingMs / 2));
+      if (pauseMs >= 1) await this.#pause(pauseMs, first.deadline.signal);
       const startedAt = performance.now();
       conflicts = (await this.#attempt(caller, key, waiting)) === "conflict" ? conflicts + 1 : 0;
       pauseMs = pauseAfter(conflicts, performance.now() - startedAt, caller.nodes.logTime());

@@ -16,3 +16,13 @@ test.each(["real", "fake"])("the everyday calls work in the test store, with %s 
   await store.advance(60_000);
   expect([await client.take("n"), await count()]).toEqual([null, 1]);
 });
+
+test("with fake timers, a steady series of increments never waits for a timer", async () => {
+  vi.useFakeTimers();
+  await using store = await createTestStore();
+  const client = store.createClient();
+  for (let count = 1; count <= 40; count++) {
+    for (const key of ["ann", "bob"]) expect(await client.increment(key)).toBe(count);
+    await vi.advanceTimersByTimeAsync(100);
+  }
+});

@@ -158,6 +158,14 @@ describe("increment", () => {
     },
   );
 
+  test("a pause for other clients does not use up a short timeout", async () => {
+    const { distant, get, world } = await start();
+    const client = distant(10);
+    await get(client.increment("n"));
+    for (const end = world.now + 3500; world.now < end;)
+      await get(Promise.all(["n", "m"].map((key) => client.increment(key, { timeoutMs: 150 }))));
+  });
+
   test("a client never pauses while no other writes", { tags: "long" }, async () => {
     const { distant, get, world } = await start();
     const client = distant(10);
