@@ -173,7 +173,7 @@ export class NodeEnd implements ResponseReader {
     this.#calls.set(id, call);
     this.#callsBytes += call.bytes;
     if (line === undefined) this.#refuse(call, httpError(400, "bad-url", "invalid method or path"));
-    else if (this.#callsBytes > MAX_CALLS_BYTES) {
+    else if (this.#callsBytes + (method === "POST" ? this.#unsentBytes : 0) > MAX_CALLS_BYTES) {
       const message = "too many calls are open on this connection: try again soon";
       this.#refuse(call, httpError(429, "overloaded", message, { outcome: "none" }));
     } else {
@@ -189,6 +189,8 @@ export class NodeEnd implements ResponseReader {
 
   #handle(call: ServedCall, request: FastPathRequest): void {
     const { method, target } = request;
+    // A transaction's response says whether it has written. A POST may have, so `#begin` refuses it beforehand.
+    const mayRefuse = method === "GET" || target.startsWith("/v1/txn");
     request.socket = this.#channel.socket;
     if (method === "GET")
       request.roomFor = (bytes) =>
@@ -203,7 +205,7 @@ export class NodeEnd implements ResponseReader {
     this.#options.handler(request).then(
       (response) => {
         this.#callsBytes -= call.bytes;
-        if (this.#calls.has(call.id)) this.#respond(call, method, response);
+        if (this.#calls.has(call.id)) this.#respond(call, response, mayRefuse);
         else discard(response);
       },
       () => this.destroy(),
@@ -211,7 +213,7 @@ export class NodeEnd implements ResponseReader {
   }
 
   #refuse(call: ServedCall, error: RaftLiteError): void {
-    this.#respond(call, "", problemReply(nodeHttpHost, error));
+    this.#respond(call, problemReply(nodeHttpHost, error), false);
   }
 
   #headersOf(text: string): FastPathHeaders {
@@ -255,9 +257,9 @@ export class NodeEnd implements ResponseReader {
     return promise;
   }
 
-  #respond(call: ServedCall, method: string, given: Response): void {
+  #respond(call: ServedCall, given: Response, mayRefuse: boolean): void {
     // Many responses of medium size can fill the memory too, because nothing else limits how many wait on one channel.
-    const isBehind = method === "GET" && this.#unsentBytes > MAX_BUFFERED_BYTES;
+    const isBehind = mayRefuse && this.#unsentBytes > MAX_BUFFERED_BYTES;
     const response = this.#options.unread.admit(given, this, isBehind ? MAX_SHORT_LENGTH : undefined);
     const { code, fields, content, watch } =
       response instanceof PlainResponse

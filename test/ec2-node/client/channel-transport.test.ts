@@ -6,19 +6,25 @@ import type { AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { createCa } from "../../../cli/certs/issue.ts";
 import { channelTransport } from "../../../ec2-node/client/channel-transport.ts";
+import { createClient } from "../../../ec2-node/client/client.ts";
 import { connectionPool } from "../../../ec2-node/client/http-transport.ts";
 import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
 import type { ListenOptions } from "../../../ec2-node/http/server.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
+import { startNode } from "../../../ec2-node/start-node.ts";
 import { Deadline } from "../../../shared/client/deadline.ts";
 import type { ClientRequest } from "../../../shared/client/transport/exchange.ts";
 import { clientOver } from "../../support/node-transports.ts";
 import { TcpProxy } from "../../support/process/proxy.ts";
+import { Sandbox } from "../../support/process/sandbox.ts";
 import { tcpBalancer } from "../../support/process/tcp-balancer.ts";
 import { Throttle } from "../../support/process/throttle.ts";
 import { POLLING } from "../../support/until.ts";
+import { askForChannel } from "../http/raw-channel.ts";
 import { serve } from "../http/watch/support.ts";
+import { writeSet } from "../tls/support.ts";
 
 const isHealthy = () => true;
 const newTransport = () => channelTransport(connectionPool(undefined));
@@ -244,4 +250,28 @@ describe("flow control", { tags: "long" }, () => {
     // A fixed window that suits the slow link would need hundreds.
     expect((performance.now() - startedAt) / roundTripMs).toBeLessThan(25);
   });
+});
+
+test("a node with TLS offers the channel, but not over plain HTTP", { tags: "long" }, async () => {
+  await using sandbox = new Sandbox();
+  const authority = await createCa();
+  const { files: tls } = await writeSet(sandbox.directory, authority);
+  const node = await startNode({
+    id: "A",
+    host: "127.0.0.1",
+    port: 0,
+    dataDir: sandbox.folder("A"),
+    tls,
+    log() {},
+  });
+  sandbox.atEnd(() => node.stop());
+  const port = Number(new URL(node.url).port);
+  const { url, pairs } = await tcpBalancer([port]);
+  const client = createClient({ nodes: [url.replace("http", "https")], ca: authority.cert });
+  const values = Array.from({ length: 20 }, (_, at) => String(at).repeat(at * 1_000));
+  await Promise.all(values.map((value, at) => client.put(`k${at}`, value)));
+  expect(await Promise.all(values.map(async (_, at) => (await client.get(`k${at}`))?.text()))).toEqual(
+    values,
+  );
+  expect([pairs.length, (await askForChannel(port)).status]).toEqual([1, 400]);
 });

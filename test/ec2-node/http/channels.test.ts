@@ -59,6 +59,20 @@ test("each call on a channel needs its own token", async () => {
   expect([(await response(2)).status, (await response(3)).status]).toEqual([401, 401]);
 });
 
+test("a read that has waited for room is refused if its token was revoked meanwhile", {
+  tags: "long",
+}, async () => {
+  let token = TOKEN;
+  const { socket, set, requests, response } = await open({ handlerOptions: { token: () => token } });
+  set("x", "v".repeat(500_000));
+  const head = `GET /v1/kv/x\nauthorization: Bearer ${TOKEN}`;
+  socket.pause().write(Buffer.concat(Array.from({ length: 30 }, (_, at) => frame(at + 1, LAST, head))));
+  await expect.poll(() => requests.length, POLLING).toBe(30);
+  token = "u".repeat(32);
+  socket.resume();
+  expect([(await response(1)).status, (await response(30)).status]).toEqual([200, 401]);
+});
+
 test.each([
   "POST /raft",
   "GET /metrics",
@@ -170,6 +184,23 @@ describe("a node's memory is bounded", { tags: "long" }, () => {
     await closed();
     const admitted = admit.mock.results.filter(({ value }) => value.status === 200);
     expect([admit.mock.calls.length, admitted.length < 500]).toEqual([2_000, true]);
+  });
+
+  test("for POSTs whose results go unread: later ones are refused before they run, and no result is", async () => {
+    const unread = new UnreadAnswers();
+    const admit = vi.spyOn(unread, "admit");
+    const result = "v".repeat(60_000);
+    const handler = vi.fn(async () => respond(result));
+    const { socket } = await openWith(handler, { unread });
+    socket.removeAllListeners("data").resume();
+    for (let sent = 0; sent < 1_500;) {
+      socket.write(Buffer.concat(Array.from({ length: 100 }, () => frame(++sent, LAST, "POST /v1/kv"))));
+      await expect.poll(() => admit.mock.calls.length, POLLING).toBe(sent);
+    }
+    expect(handler.mock.calls.length).toBeLessThan(1_300);
+    expect(admit.mock.results.filter(({ value }) => value.status === 200)).toHaveLength(
+      handler.mock.calls.length,
+    );
   });
 
   test("for a burst of reads of large values, which wait instead of being refused", async () => {
