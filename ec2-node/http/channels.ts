@@ -1,7 +1,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { BEAT_MS, CHANNEL_PATH, CHANNEL_PROTOCOL } from "../channel.ts";
-import type { ChannelOptions } from "./node-end.ts";
+import type { ChannelOptions, PortLoad } from "./node-end.ts";
 import { NodeEnd } from "./node-end.ts";
 
 const UPGRADED = `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${CHANNEL_PROTOCOL}\r\n\r\n`;
@@ -19,6 +19,7 @@ export class Channels {
   readonly #options: ChannelOptions;
   readonly #isHealthy: () => boolean;
   readonly #open = new Set<NodeEnd>();
+  readonly #load: PortLoad = { channels: this.#open, callsBytes: 0 };
   #timer: NodeJS.Timeout | undefined;
   #isClosing = false;
 
@@ -30,7 +31,8 @@ export class Channels {
   /** A closing server still accepts, because a client that is declined does not ask again for minutes. */
   take({ headers }: IncomingMessage, socket: Socket, early: Buffer): void {
     socket.write(UPGRADED);
-    const end = new NodeEnd(socket, early, headers.host ?? "node", this.#options);
+    // In a URL without a host, the path's first segment would become the host, and the rest could name any route.
+    const end = new NodeEnd(socket, early, headers.host || "node", this.#options, this.#load);
     if (this.#isClosing) end.retire();
     if (this.#open.add(end).size === 1) this.#timer = setInterval(() => this.#beat(), BEAT_MS).unref();
     socket.on("close", () => {

@@ -38,9 +38,17 @@ export interface ChannelOptions {
   readonly bodyWithinMs: number;
 }
 
+/** What all channels of a port hold. */
+export interface PortLoad {
+  readonly channels: ReadonlySet<NodeEnd>;
+  callsBytes: number;
+}
+
 /** The most memory that the open calls of one channel may hold, apart from long bodies, and an estimate for each call. */
 const MAX_CALLS_BYTES = 64 << 20;
 const CALL_BYTES = 1 << 10;
+/** The same for all channels of a port. Beyond it, only channels with less than an equal share get new calls. */
+const MAX_PORT_CALLS_BYTES = 128 << 20;
 /** After this many frames, other connections and the node's own work get a turn. */
 const FRAMES_PER_TURN = 512;
 
@@ -72,6 +80,7 @@ export class NodeEnd implements ResponseReader {
   readonly #channel: Channel;
   readonly #host: string;
   readonly #options: ChannelOptions;
+  readonly #port: PortLoad;
   readonly #calls = new Map<number, ServedCall>();
   /** The long body, or part of one, that each call is sending. */
   readonly #unsent = new Map<ServedCall, string | Uint8Array>();
@@ -87,7 +96,8 @@ export class NodeEnd implements ResponseReader {
   #stalledMs = 0;
   #maxStalledMs: number;
 
-  constructor(socket: Socket, early: Buffer, host: string, options: ChannelOptions) {
+  constructor(socket: Socket, early: Buffer, host: string, options: ChannelOptions, port: PortLoad) {
+    this.#port = port;
     this.#host = host;
     this.#options = options;
     this.#maxStalledMs = options.keepAliveMs;
@@ -171,9 +181,9 @@ export class NodeEnd implements ResponseReader {
     this.#lastId = id;
     this.#idleMs = 0;
     this.#calls.set(id, call);
-    this.#callsBytes += call.bytes;
+    this.#count(call.bytes);
     if (line === undefined) this.#refuse(call, httpError(400, "bad-url", "invalid method or path"));
-    else if (this.#callsBytes + (method === "POST" ? this.#unsentBytes : 0) > MAX_CALLS_BYTES) {
+    else if (this.#isFull(method, target)) {
       const message = "too many calls are open on this connection: try again soon";
       this.#refuse(call, httpError(429, "overloaded", message, { outcome: "none" }));
     } else {
@@ -187,9 +197,23 @@ export class NodeEnd implements ResponseReader {
     }
   }
 
+  #count(bytes: number): void {
+    this.#callsBytes += bytes;
+    this.#port.callsBytes += bytes;
+  }
+
+  #isFull(method: string, target: string): boolean {
+    const { callsBytes, channels } = this.#port;
+    if (callsBytes > MAX_PORT_CALLS_BYTES && this.#callsBytes > MAX_PORT_CALLS_BYTES / channels.size)
+      return true;
+    // These writes can have long results, which cannot be refused afterwards.
+    const mayBeLongWrite = method === "POST" || target.startsWith("/v1/txn");
+    return this.#callsBytes + (mayBeLongWrite ? this.#unsentBytes : 0) > MAX_CALLS_BYTES;
+  }
+
   #handle(call: ServedCall, request: FastPathRequest): void {
     const { method, target } = request;
-    // A transaction's response says whether it has written. A POST may have, so `#begin` refuses it beforehand.
+    // A transaction's response says whether it has written. A POST's does not.
     const mayRefuse = method === "GET" || target.startsWith("/v1/txn");
     request.socket = this.#channel.socket;
     if (method === "GET")
@@ -201,12 +225,17 @@ export class NodeEnd implements ResponseReader {
       call.onEnd.push(() => hangUp.abort("the call has ended"));
     }
     // Held until the handler returns, because canceling does not stop most handlers.
-    this.#callsBytes += call.bytes;
+    this.#count(call.bytes);
     this.#options.handler(request).then(
       (response) => {
-        this.#callsBytes -= call.bytes;
-        if (this.#calls.has(call.id)) this.#respond(call, response, mayRefuse);
-        else discard(response);
+        this.#count(-call.bytes);
+        try {
+          if (this.#calls.has(call.id)) this.#respond(call, response, mayRefuse);
+          else discard(response);
+        } catch {
+          // A program's own route may return a response whose body was read already.
+          this.#finish(call, CANCEL);
+        }
       },
       () => this.destroy(),
     );
@@ -334,7 +363,7 @@ export class NodeEnd implements ResponseReader {
   /** Releases all that the call holds. Returns false if it had ended already. */
   #end(call: ServedCall | undefined): boolean {
     if (call === undefined || !this.#calls.delete(call.id)) return false;
-    this.#callsBytes -= call.bytes;
+    this.#count(-call.bytes);
     this.#channel.drop(call.id);
     this.#releaseUnsent(call);
     for (const release of call.onEnd) release();

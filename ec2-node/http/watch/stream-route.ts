@@ -21,6 +21,8 @@ import { credentialsOf, rightsCheck } from "./watcher.ts";
 /** Below the 60 s after which many proxies close an idle connection. */
 const DEFAULT_WAIT = "30s";
 const CHECK_MS = 1_000;
+/** The most streams that have ended and still hold their last line. They no longer count as blocking reads. */
+const MAX_ENDING = 4_096;
 
 /** Adds `?stream` to GET /v1/kv/KEY. Only `listen` can send these responses, so the other hosts ignore the parameter. */
 export function withWatchStreams(
@@ -48,6 +50,7 @@ class WatchStreams {
   readonly #feeds = new Map<string, KeyFeed>();
   /** Includes the streams that have ended, and are still sending their last line. */
   readonly #watchers = new Set<StreamWatcher>();
+  #endingCount = 0;
   #checkTimer: NodeJS.Timeout | undefined;
 
   constructor(context: HttpContext, unsent: UnsentLines) {
@@ -84,7 +87,7 @@ class WatchStreams {
       const line = opened.feed.line(read.expiredUpTo);
       const index = currentIndex(context);
       steps = stepsToWrite(line);
-      if (!stream.begin(line, index))
+      if (this.#endingCount >= MAX_ENDING || !stream.begin(line, index))
         throw httpError(
           429,
           "overloaded",
@@ -113,6 +116,7 @@ class WatchStreams {
       unsent: this.#unsent,
       onReady: () => feed.serve(watcher),
       onEnd: () => {
+        this.#endingCount++;
         slot.release();
         feed.watchers.delete(watcher);
         if (feed.watchers.size > 0) return;
@@ -120,6 +124,7 @@ class WatchStreams {
         this.#feeds.delete(key);
       },
       onClose: () => {
+        this.#endingCount--;
         this.#watchers.delete(watcher);
         if (this.#watchers.size === 0) clearInterval(this.#checkTimer);
       },

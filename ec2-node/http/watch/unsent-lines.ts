@@ -3,7 +3,7 @@ import type { StateLine } from "./state-line.ts";
 
 /** The most bytes of long lines that may wait for their readers. */
 const MAX_BYTES = 32 * 1024 * 1024;
-/** Lines up to this size are not counted. A stream holds one line at most, so the limit on connections bounds them. */
+/** Lines up to this size are not counted. A stream holds one line at most, so the limits on streams bound them. */
 export const SHORT_LINE_BYTES = 16 * 1024;
 
 /** A stream that is sending a line. */

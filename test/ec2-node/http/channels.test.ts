@@ -89,6 +89,25 @@ test.each([
   expect([(await response(1)).status, requests]).toEqual([400, []]);
 });
 
+test("an empty Host header does not turn a path's first segment into the host", async () => {
+  const { server } = await serve({ isHealthy });
+  const { channel, response } = await rawChannel(server.port, "");
+  channel.send(1, LAST, "GET /v1/metrics");
+  channel.send(2, LAST, "POST /v1/raft", "{}");
+  expect([(await response(1)).status, (await response(2)).status]).toEqual([404, 404]);
+});
+
+test("a program's response that cannot be sent costs only its call", async () => {
+  const once = new Response("own");
+  const { channel, response, canceled } = await open({ handlerOptions: { fetch: async () => once } });
+  channel.send(1, LAST, "GET /v1/own");
+  expect((await response(1)).body).toBe("own");
+  channel.send(2, LAST, "GET /v1/own");
+  await expect.poll(() => canceled, POLLING).toEqual([2]);
+  channel.send(3, LAST, "GET /v1/kv/x?raw");
+  expect((await response(3)).body).toBe("1");
+});
+
 test.each<[string, Buffer[]]>([
   [
     "uses a canceled call's number again",
@@ -186,21 +205,61 @@ describe("a node's memory is bounded", { tags: "long" }, () => {
     expect([admit.mock.calls.length, admitted.length < 500]).toEqual([2_000, true]);
   });
 
-  test("for POSTs whose results go unread: later ones are refused before they run, and no result is", async () => {
+  test.each(["POST /v1/kv", "PUT /v1/txn"])(
+    "for unread results of %s: later calls are refused before they run, and no result is",
+    async (line) => {
+      const unread = new UnreadAnswers();
+      const admit = vi.spyOn(unread, "admit");
+      const result = "v".repeat(60_000);
+      const handler = vi.fn(async () =>
+        nodeHttpHost.respond(result, { status: 200, headers: { "raft-outcome": "applied" } }),
+      );
+      const { socket } = await openWith(handler, { unread });
+      socket.removeAllListeners("data").resume();
+      for (let sent = 0; sent < 1_500;) {
+        socket.write(Buffer.concat(Array.from({ length: 100 }, () => frame(++sent, LAST, line))));
+        await expect.poll(() => admit.mock.calls.length, POLLING).toBe(sent);
+      }
+      expect(handler.mock.calls.length).toBeLessThan(1_300);
+      expect(admit.mock.results.filter(({ value }) => value.status === 200)).toHaveLength(
+        handler.mock.calls.length,
+      );
+    },
+  );
+
+  test("for streams that end before their client has confirmed their line", async () => {
     const unread = new UnreadAnswers();
     const admit = vi.spyOn(unread, "admit");
-    const result = "v".repeat(60_000);
-    const handler = vi.fn(async () => respond(result));
-    const { socket } = await openWith(handler, { unread });
+    const { socket, set, waiting, ask } = await open({ unread, maxWaits: 1_000 });
+    set("x", "v".repeat(2_000));
     socket.removeAllListeners("data").resume();
-    for (let sent = 0; sent < 1_500;) {
-      socket.write(Buffer.concat(Array.from({ length: 100 }, () => frame(++sent, LAST, "POST /v1/kv"))));
+    for (let sent = 0; sent < 5_500;) {
+      const streams = Array.from({ length: 500 }, () => frame(++sent, LAST, "GET /v1/kv/x?stream&wait=1ms"));
+      socket.write(Buffer.concat(streams));
       await expect.poll(() => admit.mock.calls.length, POLLING).toBe(sent);
+      await waiting(0);
     }
-    expect(handler.mock.calls.length).toBeLessThan(1_300);
-    expect(admit.mock.results.filter(({ value }) => value.status === 200)).toHaveLength(
-      handler.mock.calls.length,
-    );
+    expect(admit.mock.results.filter(({ value }) => value.status === 200).length).toBeLessThan(4_700);
+    socket.destroy();
+    await expect.poll(() => ask("x?stream").status(), POLLING).toBe(200);
+  });
+
+  test("for floods on many channels, and a channel with few calls is still served", async () => {
+    let held = 0;
+    const { server, channel, response } = await openWith(async ({ method }) => {
+      if (method === "GET") return respond("");
+      held++;
+      return await new Promise(() => undefined);
+    });
+    const head = `PUT /v1/kv/${"k".repeat(16_000)}`;
+    const flood = Buffer.concat(Array.from({ length: 2_000 }, (_, at) => frame(at + 1, LAST, head)));
+    const floods = await Promise.all(Array.from({ length: 8 }, () => rawChannel(server.port)));
+    for (const { socket } of floods) socket.write(flood);
+    const refused = () => floods.reduce((sum, { responses }) => sum + responses.size, 0);
+    await expect.poll(() => held + refused(), POLLING).toBe(16_000);
+    expect(held).toBeLessThan(8_000);
+    channel.send(1, LAST, "GET /v1/kv/x");
+    expect((await response(1)).status).toBe(200);
   });
 
   test("for a burst of reads of large values, which wait instead of being refused", async () => {

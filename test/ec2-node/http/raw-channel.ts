@@ -2,7 +2,7 @@ import { once } from "node:events";
 import type { Socket } from "node:net";
 import { connect } from "node:net";
 import { expect, onTestFinished } from "vitest";
-import { CHANNEL_PATH, CHANNEL_PROTOCOL, Channel, LAST, MORE } from "../../../ec2-node/channel.ts";
+import { CANCEL, CHANNEL_PATH, CHANNEL_PROTOCOL, Channel, LAST, MORE } from "../../../ec2-node/channel.ts";
 import { POLLING } from "../../support/until.ts";
 
 /** Encodes a frame independently of the product. */
@@ -16,11 +16,15 @@ export function frame(id: number, kind: number, head = "", body: string | Buffer
 }
 
 /** Asks for a channel, and returns the response's status. `headers` are whole lines. */
-export async function askForChannel(port: number, headers = ""): Promise<{ socket: Socket; status: number }> {
+export async function askForChannel(
+  port: number,
+  headers = "",
+  host = "node",
+): Promise<{ socket: Socket; status: number }> {
   const socket = connect({ port, host: "127.0.0.1", noDelay: true }).on("error", () => undefined);
   onTestFinished(() => void socket.destroy());
   socket.write(
-    `GET ${CHANNEL_PATH} HTTP/1.1\r\nhost: node\r\nconnection: upgrade\r\nupgrade: ${CHANNEL_PROTOCOL}\r\n${headers}\r\n`,
+    `GET ${CHANNEL_PATH} HTTP/1.1\r\nhost: ${host}\r\nconnection: upgrade\r\nupgrade: ${CHANNEL_PROTOCOL}\r\n${headers}\r\n`,
   );
   const [reply] = (await once(socket, "data")) as [Buffer];
   const rest = reply.subarray(reply.indexOf("\r\n\r\n") + 4);
@@ -35,11 +39,13 @@ export interface RawResponse {
 }
 
 /** A channel on which a test sends any frames that it likes. */
-export async function rawChannel(port: number) {
-  const { socket, status } = await askForChannel(port);
+export async function rawChannel(port: number, host?: string) {
+  const { socket, status } = await askForChannel(port, "", host);
   expect(status).toBe(101);
   const responses = new Map<number, RawResponse>();
+  const canceled: number[] = [];
   const channel = new Channel(socket, Buffer.alloc(0), (id, kind, head, body) => {
+    if (kind === CANCEL) canceled.push(id);
     if (kind > MORE) return;
     if (head !== "") responses.set(id, { status: Number.parseInt(head, 10), body: "", isComplete: false });
     const response = responses.get(id)!;
@@ -56,6 +62,7 @@ export async function rawChannel(port: number) {
     channel,
     responses,
     response,
+    canceled,
     closed: () => expect.poll(() => socket.destroyed, POLLING).toBe(true),
   };
 }
