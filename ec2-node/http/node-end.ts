@@ -49,6 +49,8 @@ const MAX_CALLS_BYTES = 64 << 20;
 const CALL_BYTES = 1 << 10;
 /** The same for all channels of a port. Beyond it, only channels with less than an equal share get new calls. */
 const MAX_PORT_CALLS_BYTES = 128 << 20;
+/** An estimate for the streamed result of a write, which holds its rows until they are sent. */
+const STREAMED_RESULT_BYTES = 512 << 10;
 /** After this many frames, other connections and the node's own work get a turn. */
 const FRAMES_PER_TURN = 512;
 
@@ -85,6 +87,7 @@ export class NodeEnd implements ResponseReader {
   /** The long body, or part of one, that each call is sending. */
   readonly #unsent = new Map<ServedCall, string | Uint8Array>();
   #unsentBytes = 0;
+  #streamedResults = 0;
   readonly #room = new ResponseRoom();
   /** Includes canceled calls whose handlers are still running. */
   #callsBytes = 0;
@@ -208,7 +211,8 @@ export class NodeEnd implements ResponseReader {
       return true;
     // These writes can have long results, which cannot be refused afterwards.
     const mayBeLongWrite = method === "POST" || target.startsWith("/v1/txn");
-    return this.#callsBytes + (mayBeLongWrite ? this.#unsentBytes : 0) > MAX_CALLS_BYTES;
+    const resultsBytes = this.#unsentBytes + this.#streamedResults * STREAMED_RESULT_BYTES;
+    return this.#callsBytes + (mayBeLongWrite ? resultsBytes : 0) > MAX_CALLS_BYTES;
   }
 
   #handle(call: ServedCall, request: FastPathRequest): void {
@@ -300,7 +304,8 @@ export class NodeEnd implements ResponseReader {
       discard(response);
       this.#finish(call, CANCEL);
     } else if (watch !== undefined) this.#sendWatch(call, head, watch);
-    else if (content instanceof ReadableStream) this.#sendStream(call, head, content);
+    else if (content instanceof ReadableStream)
+      this.#sendStream(call, head, content, fields["raft-outcome"] === "applied");
     else if (content === null || content.length <= MAX_SHORT_LENGTH)
       this.#finish(call, LAST, head, content ?? "");
     else this.#sendLong(call, LAST, head, content, () => this.#end(call));
@@ -318,8 +323,12 @@ export class NodeEnd implements ResponseReader {
     });
   }
 
-  #sendStream(call: ServedCall, head: string, stream: ReadableStream<Uint8Array>): void {
+  #sendStream(call: ServedCall, head: string, stream: ReadableStream<Uint8Array>, isOfWrite: boolean): void {
     const reader = stream.getReader();
+    if (isOfWrite) {
+      this.#streamedResults++;
+      call.onEnd.push(() => this.#streamedResults--);
+    }
     const next = (): void =>
       void reader
         .read()

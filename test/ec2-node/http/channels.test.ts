@@ -227,6 +227,24 @@ describe("a node's memory is bounded", { tags: "long" }, () => {
     },
   );
 
+  test("for streamed results of writing transactions, until their calls end", async () => {
+    const unread = new UnreadAnswers();
+    const admit = vi.spyOn(unread, "admit");
+    const { socket, set } = await open({ unread });
+    set("x", "v".repeat(300_000));
+    socket.removeAllListeners("data").resume();
+    const body = JSON.stringify([{ KV: { Verb: "set", Key: "y" } }, { KV: { Verb: "get", Key: "x" } }]);
+    const statusOf = async (id: number) => {
+      socket.write(frame(id, LAST, "PUT /v1/txn", body));
+      await expect.poll(() => admit.mock.calls.length, POLLING).toBe(id);
+      return admit.mock.results.at(-1)!.value.status;
+    };
+    let id = 0;
+    while ((await statusOf(++id)) === 200) expect(id).toBeLessThan(130);
+    socket.write(Buffer.concat([frame(1, CANCEL), frame(2, CANCEL)]));
+    expect([id > 50, await statusOf(id + 1)]).toEqual([true, 200]);
+  });
+
   test("for streams that end before their client has confirmed their line", async () => {
     const unread = new UnreadAnswers();
     const admit = vi.spyOn(unread, "admit");
