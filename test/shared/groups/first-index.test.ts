@@ -47,6 +47,16 @@ test("an existing group keeps its indexes, and an export without one starts agai
     );
   }));
 
+test.for(["", "{}", "[object Object]", '{"format":1,"migra'])(
+  "importing '%s' by mistake does not create the group at index 1",
+  (mistake) =>
+    withExport(async ({ groups, room }, text) => {
+      await expect(groups.import("room", mistake)).rejects.toMatchObject({ code: "bad-argument" });
+      await groups.import("room", text);
+      expect(await room.note("new")).toBeGreaterThan(INDEX);
+    }),
+);
+
 test("a user's field named index is not taken for the export's", () =>
   withExport(async ({ groups, room }) => {
     await groups.getByName("source").note('{"index":900000}');
