@@ -83,6 +83,12 @@ export async function openCopiesSite(sandbox: Sandbox) {
   sandbox.atEnd(() => runtime?.dispose());
   return {
     inspectorPort,
+    /** The folder with the Durable Objects and the bucket. */
+    state,
+    async stop() {
+      await runtime?.dispose();
+      runtime = undefined;
+    },
     /** Requests GROUP/STEP/ARGUMENT, and returns the result or the error's code. */
     ask: async (path: string) => await (await fetch(`${url}/${path}`)).json(),
     async deploy(deployment: Deployment = {}) {
