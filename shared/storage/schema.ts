@@ -33,15 +33,24 @@ const TABLES = [
     checksum INTEGER NOT NULL, body BLOB NOT NULL)`,
 ];
 
-/** Creates the tables, in the caller's transaction. */
+const PLACEHOLDER = "CREATE TABLE hard_state (reserved INTEGER)";
+
+/** Keeps release 0.12 from starting a log in empty storage: it refuses storage that has only one of the tables. */
+export function reserveTables(sql: SqlStorage): void {
+  sql.exec(PLACEHOLDER);
+}
+
+/** Creates the tables, in the caller's transaction. There must be no `existingTables`. */
 export function createTables(sql: SqlStorage): void {
+  sql.exec("DROP TABLE IF EXISTS hard_state");
   for (const table of TABLES) sql.exec(table);
 }
 
 /** Which of `meta`, `hard_state` and `entries` exist. */
 export function existingTables(sql: SqlStorage): Set<string> {
   const rows = sql.exec<{ name: string }>(
-    "SELECT name FROM sqlite_master WHERE type = 'table' AND name IN ('meta', 'hard_state', 'entries')",
+    "SELECT name FROM sqlite_master WHERE type = 'table' AND name IN ('meta', 'hard_state', 'entries') AND sql != ?",
+    PLACEHOLDER,
   );
   return new Set(rows.toArray().map((row) => row.name));
 }

@@ -2,6 +2,7 @@ import type { HandleRequest, MemberAnswer } from "../../shared/groups/member-rpc
 import { isUnknownRequest } from "../../shared/groups/member-rpc.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import type { LogIndex } from "../../shared/raft/types.ts";
+import { reserveTables } from "../../shared/storage/schema.ts";
 import type { PlatformStorage } from "../platform/platform-types.ts";
 
 /** Sends a request to both peers. A promise resolves with null if its peer does not respond. */
@@ -18,13 +19,13 @@ const PROPOSAL_KEY = "first-index";
  * the median of the votes. The third may start lower: it cannot win an election, and catches up by a snapshot.
  */
 export class FirstIndex {
-  readonly #kv: PlatformStorage["kv"];
+  readonly #storage: PlatformStorage;
   readonly #askPeers: AskPeers;
   #chosen: LogIndex | undefined;
   #asking: Promise<void> | undefined;
 
-  constructor(kv: PlatformStorage["kv"], askPeers: AskPeers) {
-    this.#kv = kv;
+  constructor(storage: PlatformStorage, askPeers: AskPeers) {
+    this.#storage = storage;
     this.#askPeers = askPeers;
   }
 
@@ -34,12 +35,17 @@ export class FirstIndex {
   }
 
   get #proposal(): LogIndex | undefined {
-    return this.#kv.get(PROPOSAL_KEY) as LogIndex | undefined;
+    return this.#storage.kv.get(PROPOSAL_KEY) as LogIndex | undefined;
   }
 
   /** Votes for `index`, unless this member has voted. The vote is durable before any peer hears of it. */
   propose(index: LogIndex): void {
-    if (this.#proposal === undefined) this.#kv.put(PROPOSAL_KEY, index);
+    if (this.#proposal !== undefined) return;
+    this.#storage.transactionSync(() => {
+      this.#storage.kv.put(PROPOSAL_KEY, index);
+      // After a rollback, this member would otherwise ignore its vote, and could elect a leader at index 1.
+      reserveTables(this.#storage.sql);
+    });
   }
 
   /** Handles a peer's proposal. Returns this member's own if that is higher. Otherwise returns null, and the member must start now. */

@@ -1,6 +1,9 @@
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
 import { MINUTE, openBackedUpGroups } from "../../support/virtual/backed-up-groups.ts";
 import { pause } from "../../support/virtual/platform.ts";
+import { releasesMissing, unpackRelease } from "../../system/compat/support/release.ts";
 
 const INDEX = 5_000_000_000;
 
@@ -102,4 +105,50 @@ test(
       }
       expect(platform.logs.filter((line) => /Invariant|contradict|diverge/i.test(line))).toEqual([]);
     }),
+);
+
+test.skipIf(releasesMissing !== null).for([
+  ["request", 2],
+  ["response", 2],
+  ["response", 8],
+  ["response", INDEX],
+] as const)(
+  "a rollback to 0.12 at a vote's %s for index %i loses no write, and the next upgrade heals the group",
+  { tags: "long" },
+  async ([interrupted, index]) => {
+    const load = (file: string) => import(pathToFileURL(join(unpackRelease("0.12").folder, file)).href);
+    const old = { ...(await load("exports/main.ts")), ...(await load("exports/worker.ts")) };
+    await withExport(async ({ platform, groups, deploy }, text) => {
+      const stopOnly = (id: string) => {
+        platform.down.clear();
+        platform.stop(id);
+      };
+      platform.stop("C");
+      platform.onCall = (_, request, phase) => {
+        if (!Object.hasOwn(Object(request), "proposeFirstIndex") || phase !== interrupted) return;
+        platform.stop("A");
+        throw new Error("Network connection lost.");
+      };
+      await expect(groups.import("room", text.replace(`${INDEX}`, `${index}`))).rejects.toThrow();
+      platform.onCall = () => undefined;
+      const notes: string[] = [];
+      const before = deploy(null, old).getByName("room");
+      for (const id of ["B", "", "A"]) {
+        stopOnly(id);
+        await pause(MINUTE);
+        await before.note(`without ${id}`).then(
+          () => notes.push(`without ${id}`),
+          () => undefined,
+        );
+      }
+      const after = deploy(null).getByName("room");
+      for (const id of ["", "A", "B", "C"]) {
+        stopOnly(id);
+        await pause(MINUTE);
+        await after.note(`later without ${id}`);
+      }
+      expect(await after.notes()).toEqual(expect.arrayContaining(notes));
+      if (interrupted === "response") expect(notes).toEqual(["without ", "without A"]);
+    });
+  },
 );

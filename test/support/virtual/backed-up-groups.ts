@@ -53,31 +53,32 @@ class MemoryBucket implements PlatformBucket {
   }
 }
 
-const notebook = defineObject({
-  initial: () => ({ notes: [] as string[], alarmAt: null as number | null }),
-  commands: {
-    note(state, text: string, { index }) {
-      state.notes.push(text);
-      return index;
+const notebookOf = (define: typeof defineObject) =>
+  define({
+    initial: () => ({ notes: [] as string[], alarmAt: null as number | null }),
+    commands: {
+      note(state, text: string, { index }) {
+        state.notes.push(text);
+        return index;
+      },
+      plan: (state, at: number | null) => void Object.assign(state, { alarmAt: at }),
+      refuse() {
+        throw new RaftLiteError("refused", "no", { status: 409 });
+      },
     },
-    plan: (state, at: number | null) => void Object.assign(state, { alarmAt: at }),
-    refuse() {
-      throw new RaftLiteError("refused", "no", { status: 409 });
-    },
-  },
-  reads: { notes: (state) => state.notes },
-  alarmAt: ({ alarmAt }) => alarmAt,
-});
+    reads: { notes: (state) => state.notes },
+    alarmAt: ({ alarmAt }) => alarmAt,
+  });
 
-/** Groups of notebooks with a bucket. `deploy` resets all members, with other backup options or with none. */
+/** Groups of notebooks with a bucket. `deploy` resets all members, with other backup options or another release. */
 export function openBackedUpGroups(options: Partial<BackupOptions> | null = {}, alarm?: () => unknown) {
   const platform = new HibernatingPlatform();
   const bucket = new MemoryBucket();
   platform.env.COPIES = bucket;
-  function deploy(backups: Partial<BackupOptions> | null = {}) {
-    const groups = createRaftGroups(class {}, {
+  function deploy(backups: Partial<BackupOptions> | null = {}, release = { createRaftGroups, defineObject }) {
+    const groups = release.createRaftGroups(class {}, {
       env: platform.env,
-      machine: notebook,
+      machine: notebookOf(release.defineObject),
       async alarm(group) {
         await alarm?.();
         await group.plan(null);
