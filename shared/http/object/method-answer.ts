@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import { resultToJson } from "../../node/state-machine/result-json.ts";
-import { copyResult, MAX_RESULT_DEPTH } from "../../programs/define-state-machine.ts";
+import { copyResult, MAX_RESULT_DEPTH } from "../../programs/copy-result.ts";
 import { TIME_HEADER } from "../../protocol/call-id.ts";
 import type { MethodAnswer, MethodRefusal } from "../../protocol/object-calls.ts";
 import { DIGEST_HEADER, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
