@@ -1,12 +1,17 @@
+import { SILENCE_MS } from "../../shared/groups/defaults.ts";
 import type { HandleRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
 import { isUnknownRequest } from "../../shared/groups/member-rpc.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import type { LogIndex } from "../../shared/raft/types.ts";
 import { reserveTables } from "../../shared/storage/schema.ts";
 import type { PlatformStorage } from "../platform/platform-types.ts";
+import { withTimeout } from "../platform/with-timeout.ts";
 
 /** Sends a request to both peers. A promise resolves with null if its peer does not respond. */
 export type AskPeers = (request: HandleRequest) => Promise<MemberAnswer | null>[];
+
+/** Asks the same peers, in the same order, whether they have no tables. */
+type AskIfBlank = () => Promise<boolean | null>[];
 
 const PROPOSAL_KEY = "first-index";
 
@@ -21,12 +26,14 @@ const PROPOSAL_KEY = "first-index";
 export class FirstIndex {
   readonly #storage: PlatformStorage;
   readonly #askPeers: AskPeers;
+  readonly #askIfBlank: AskIfBlank;
   #chosen: LogIndex | undefined;
   #asking: Promise<void> | undefined;
 
-  constructor(storage: PlatformStorage, askPeers: AskPeers) {
+  constructor(storage: PlatformStorage, askPeers: AskPeers, askIfBlank: AskIfBlank) {
     this.#storage = storage;
     this.#askPeers = askPeers;
+    this.#askIfBlank = askIfBlank;
   }
 
   /** Valid once `settle` is done. */
@@ -67,7 +74,9 @@ export class FirstIndex {
   }
 
   async #ask(own: LogIndex): Promise<void> {
-    const votes = this.#askPeers({ proposeFirstIndex: own }).map(async (asked) => voteIn(await asked));
+    const votes = this.#askPeers({ proposeFirstIndex: own }).map(async (asked, peer) =>
+      this.#voteIn(await asked, peer),
+    );
     const seconded = votes.map(async (vote) => ((await vote) ?? 0) >= own || Promise.reject());
     const chosen = await Promise.any(seconded).then(
       () => own,
@@ -82,11 +91,12 @@ export class FirstIndex {
       "an import has begun to create this group, and a member must respond before that can go on";
     throw httpError(503, "no-leader", message, { outcome: "none" });
   }
-}
 
-function voteIn(answer: MemberAnswer | null): LogIndex | null {
-  if (answer === null) return null;
-  // Release 0.12 always starts at 1.
-  if (isUnknownRequest(answer)) return 1;
-  return answer.error === undefined ? (answer.value as LogIndex) : null;
+  async #voteIn(answer: MemberAnswer | null, peer: number): Promise<LogIndex | null> {
+    if (answer === null) return null;
+    if (!isUnknownRequest(answer)) return answer.error === undefined ? (answer.value as LogIndex) : null;
+    // Release 0.12 starts at 1. But a member that has tables may have started higher before a rollback.
+    const areBlank = this.#askIfBlank().map((asked) => withTimeout(SILENCE_MS, asked).catch(() => null));
+    return (await areBlank[peer]) === true ? 1 : null;
+  }
 }

@@ -108,14 +108,15 @@ test(
 );
 
 test.skipIf(releasesMissing !== null).for([
-  ["request", 2],
-  ["response", 2],
-  ["response", 8],
-  ["response", INDEX],
+  ["request", 2, "ABC"],
+  ["response", 2, "ABC"],
+  ["response", INDEX, "ABC"],
+  ["request", 8, "BC"],
+  ["response", 8, "BC"],
 ] as const)(
-  "a rollback to 0.12 at a vote's %s for index %i loses no write, and the next upgrade heals the group",
+  "a rollback to 0.12 at a vote's %s for index %i, of the members %s, loses no write, and the next upgrade heals the group",
   { tags: "long" },
-  async ([interrupted, index]) => {
+  async ([interrupted, index, rolledBack]) => {
     const load = (file: string) => import(pathToFileURL(join(unpackRelease("0.12").folder, file)).href);
     const old = { ...(await load("exports/main.ts")), ...(await load("exports/worker.ts")) };
     await withExport(async ({ platform, groups, deploy }, text) => {
@@ -132,7 +133,28 @@ test.skipIf(releasesMissing !== null).for([
       await expect(groups.import("room", text.replace(`${INDEX}`, `${index}`))).rejects.toThrow();
       platform.onCall = () => undefined;
       const notes: string[] = [];
+      const Present = platform.Class;
       const before = deploy(null, old).getByName("room");
+      const Old = platform.Class;
+      platform.Class = new Proxy(Old, {
+        construct: (_, [state, env]) =>
+          Reflect.construct(rolledBack.includes(state.id.name[0]) ? Old : Present, [state, env]),
+      });
+      stopOnly("");
+      if (rolledBack === "BC") {
+        // A asks for the votes again. Then it is cut off from B, before any election.
+        platform.onCall = (name, request) => {
+          const isVote = Object.hasOwn(Object(request), "proposeFirstIndex");
+          if (isVote && name.startsWith("B")) void pause(500).then(() => platform.stop("B"));
+          else if (typeof request === "string" && name.startsWith("B"))
+            throw new Error("Network connection lost.");
+        };
+        await before.note("first").then(
+          () => notes.push("first"),
+          () => undefined,
+        );
+        platform.onCall = () => undefined;
+      }
       for (const id of ["B", "", "A"]) {
         stopOnly(id);
         await pause(MINUTE);
@@ -148,7 +170,7 @@ test.skipIf(releasesMissing !== null).for([
         await after.note(`later without ${id}`);
       }
       expect(await after.notes()).toEqual(expect.arrayContaining(notes));
-      if (interrupted === "response") expect(notes).toEqual(["without ", "without A"]);
+      if (interrupted === "response") expect(notes.slice(-2)).toEqual(["without ", "without A"]);
     });
   },
 );
