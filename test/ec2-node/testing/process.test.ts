@@ -78,6 +78,8 @@ test("500 stores start in under 30 ms of CPU time each, and leave nothing behind
         await store.close();
       }
       await new Promise(setImmediate);
+      // V8 frees array buffers in the background after a collection, and the next collection waits for that.
+      gc();
       gc();
       const { heapUsed, arrayBuffers } = process.memoryUsage();
       // Leave out compiled code, which grows by megabytes until V8 has optimized all that is hot.
