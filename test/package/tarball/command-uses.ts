@@ -33,6 +33,7 @@ export const QUICK_USES: readonly CommandUse[] = [
       "members",
       "lock",
       "chaos",
+      "members transfer",
       "members remove",
       "verify",
     ],
@@ -48,6 +49,8 @@ export const QUICK_USES: readonly CommandUse[] = [
       expect(await raftLite.run(["lock", "job", "--url", url, "--", "echo", "inside"])).toBe("inside\n");
       const page = await fetch(url, { headers: { accept: "text/html" } });
       expect(await page.text()).toContain("<title>Raft Lite</title>");
+      await raftLite.run(["members", "transfer", "A", "--url", url]);
+      expect(await raftLite.run(["status", url])).toMatch(/^A +Leader /m);
       await raftLite.run(["members", "remove", "C", "--url", url]);
       await raftLite.run(["chaos", "crash", "B", "--url", url]);
       await cluster.line("[Node B] Crashed on request (kill -9)");
@@ -59,7 +62,7 @@ export const QUICK_USES: readonly CommandUse[] = [
   {
     name: "a key is written, watched, exported, deleted and imported",
     commands: [
-      ...["kv", "kv check", "locks", "locks release"],
+      ...["kv", "kv check", "kv du", "locks", "locks release"],
       ...["get", "put", "list", "delete", "watch", "export", "import"].map((name) => `kv ${name}`),
     ],
     async run(raftLite) {
@@ -80,6 +83,8 @@ export const QUICK_USES: readonly CommandUse[] = [
       expect(await kv("list")).toBe("");
       await kv("import keys.json");
       expect(await kv("get color")).toBe("blue");
+      await kv("put app/size 12");
+      expect(await kv("du")).toContain("app/");
       await kv("check");
       expect(JSON.parse(await raftLite.run(["locks", "--json"], env))).toEqual([]);
       expect(await raftLite.run(["locks", "release", "job"], env, 3)).toContain("job");
