@@ -4,7 +4,7 @@ import { brokenReferences } from "../../scripts/references.ts";
 function checkout(more: Record<string, string>) {
   const texts: Record<string, string> = {
     "package.json": '{ "scripts": { "sim": "" } }',
-    "docs/disks.md": "# Disks\n\n## A `full` disk, or none\n\n```sh\n# No heading\n```\n",
+    "docs/benchmarks.md": "# Benchmarks\n\n## A `full` disk, or none\n\n```sh\n# No heading\n```\n",
     "shared/raft/raft.ts": "export class Raft {}\n",
     ...more,
   };
@@ -17,7 +17,7 @@ const CODE = "cli/main.ts";
 const NO_PAGE = ["docs", "gone.md"].join("/");
 
 test.each([
-  "[a](../disks.md#a-full-disk-or-none), [b](https://raft.github.io/x.md), [c](../../shared/raft/)",
+  "[a](../benchmarks.md#a-full-disk-or-none), [b](https://raft.github.io/x.md), [c](../../shared/raft/)",
   "Create `shared/raft/new.ts`:",
   "# Own\n[a](#own)",
   "`shared/raft`, `raft/raft.ts`, `shared/*/x`, `app.ts`, `npm run sim`",
@@ -26,8 +26,8 @@ test.each([
 });
 
 test.each([
-  [PAGE, "[a](disks.md)", "disks.md"],
-  [PAGE, "[a](../disks.md#no-heading)", "../disks.md#no-heading"],
+  [PAGE, "[a](benchmarks.md)", "benchmarks.md"],
+  [PAGE, "[a](../benchmarks.md#no-heading)", "../benchmarks.md#no-heading"],
   [PAGE, "[a](#gone)", "#gone"],
   [PAGE, "See `shared/node`.", "shared/node"],
   [PAGE, "See `core.ts`.", "core.ts"],
