@@ -132,9 +132,12 @@ describe("docs/reference/cli.md", () => {
     return names.filter((name) => !constants.includes(name));
   }
 
-  test("the CLI reference lists every environment variable", () => {
+  test("the CLI reference lists every environment variable, apart from those that the internals list", () => {
     const ofFlags = flagsOfCode().flatMap(({ option }) => option.envVar ?? []);
-    const inFirstCells = rows.flatMap(({ names }) => names).filter((name) => /^[A-Z][A-Z0-9_]+$/.test(name));
+    const internal = rowsOf(read("docs/internals/ec2.md"));
+    const inFirstCells = [...rows, ...internal]
+      .flatMap(({ names }) => names)
+      .filter((name) => /^[A-Z][A-Z0-9_]+$/.test(name));
     const besideFlags = flagRows.flatMap(({ text }) => matches(text, /`(RAFT_[A-Z_]+)`/g));
     const existing = sorted([...variablesIn(""), ...ofFlags]);
     expect(sorted([...inFirstCells, ...besideFlags])).toEqual(existing);

@@ -29,10 +29,10 @@ test.for(installs)("$file installs the versions that the repository pins", ({ wo
 });
 
 test("the guide to remote calls installs the zod that the repository pins", () => {
-  expect(read("docs/guides/calling-objects.md")).toContain(`npm install --save-exact zod@${versions.zod}\``);
+  expect(read("docs/guides/objects.md")).toContain(`npm install --save-exact zod@${versions.zod}\``);
 });
 
-test.for(["README.md", "CONTRIBUTING.md", "docs/start/install.md", "docs/start/platforms.md"])(
+test.for(["README.md", "CONTRIBUTING.md", "docs/start/install.md"])(
   "%s asks for the Node that package.json requires",
   (file) => {
     const asked = [...read(file).matchAll(/ (\d[\d.]*) or newer/g)].map(([, version]) => `>=${version}`);

@@ -12,7 +12,7 @@ import { pack, run } from "./project.ts";
  */
 
 const TUTORIAL = "docs/start/first-object.md";
-const CALLING = "docs/guides/calling-objects.md";
+const OBJECTS = "docs/guides/objects.md";
 
 test("the tutorial leads from an empty folder to signed-in users, and on to remote calls", {
   timeout: 600_000,
@@ -142,14 +142,14 @@ test("the tutorial leads from an empty folder to signed-in users, and on to remo
   expect(statusOf("/14C", otherKey)).toBe("409");
   await stop();
 
-  const [show, remoteWorker, caller] = blocksOf(CALLING, "ts");
-  shell(/`(npm install .*?)`/.exec(readFileSync(join(CHECKOUT, CALLING), "utf8"))![1]!);
+  const [show, remoteWorker, caller] = blocksOf(OBJECTS, "ts", "Remote calls");
+  shell(/`(npm install .*?)`/.exec(readFileSync(join(CHECKOUT, OBJECTS), "utf8"))![1]!);
   write("src/show.ts", show!);
   write("src/index.ts", remoteWorker!);
   write("src/call.ts", caller!.replace("localhost:8787", host).replace("TOKEN", ann));
   await serve();
   await sandbox.run("caller", NODE, ["src/call.ts"], { cwd: project, env }).line(/^ann$/, 60_000);
-  expectResponses(blocksOf(CALLING, "sh")[0]!, ["200"]);
+  expectResponses(blocksOf(OBJECTS, "sh", "Remote calls")[0]!, ["200"]);
 
   const bookWith = (token: string) =>
     statusOf("/g/friday/v1/object/book", token, '{"seat":"4A","who":"ann"}');

@@ -61,7 +61,8 @@ test("a subcommand warns of misspelt variables of its parent command", () => {
 });
 
 test("documented variables and those of other programs cause no warning", () => {
-  const manual = readFileSync(join(CHECKOUT, "docs/reference/cli.md"), "utf8");
+  const pages = ["docs/reference/cli.md", "docs/internals/ec2.md"];
+  const manual = pages.map((page) => readFileSync(join(CHECKOUT, page), "utf8")).join("\n");
   const names = [...manual.match(/(?<=^\|.*)RAFT_\w+/gm)!, "DRAFT_ID", "RUST_LOG", "REDIS_PORT"];
   const variables = Object.fromEntries(names.map((name) => [name, "1"]));
   expect(warnings(variables, nodeCommand(), serviceCommand(), kvCommand())).toEqual([]);
