@@ -144,6 +144,7 @@ export class InstanceLab {
     return {
       ok: verdict === "passed",
       verdict,
+      doubt: null,
       name,
       program,
       date: new Date().toISOString(),

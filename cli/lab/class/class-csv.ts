@@ -1,6 +1,6 @@
 import type { ClassRow } from "./class-result.ts";
 
-const HEAD = ["submission", "verdict", "faults", "codes", "report", "rules"];
+const HEAD = ["submission", "verdict", "faults", "codes", "report", "rules", "doubt"];
 
 const FORMULA = /^\s*[=+\-@＝＋－＠]|^[\t\r\n]|^#[A-Z]+[!?]$/;
 /** Numbers that a spreadsheet displays unchanged, such as student ids. */
@@ -30,13 +30,14 @@ export function excelCsv(rows: readonly ClassRow[]): Buffer {
 
 /** Formats the table. It omits times and evidence, so that two runs with the same verdicts produce the same file. */
 function table(rows: readonly ClassRow[], separator: string): string {
-  const lines = rows.map(({ submission, verdict, faults, codes, report, rules }) => [
+  const lines = rows.map(({ submission, verdict, faults, codes, report, rules, doubt }) => [
     asText(submission),
     verdict,
     String(faults),
     codes.join(" "),
     report === null ? "" : `./${report}`,
     rules.join(" "),
+    doubt ?? "",
   ]);
   return [HEAD, ...lines].map((cells) => `${cells.map(field).join(separator)}\r\n`).join("");
 }

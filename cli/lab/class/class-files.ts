@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { makeDirectory } from "../../../ec2-node/disk/make-directory.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { LabResult } from "../cluster/result.ts";
+import { writeReport } from "../report/files.ts";
 import { classCsv } from "./class-csv.ts";
 import { overviewHtml, unjudgedHtml } from "./class-pages.ts";
 import type { ClassResult, ClassRow } from "./class-result.ts";
@@ -82,6 +83,8 @@ export class ClassFiles {
         makeDirectory(directory);
         writeFileSync(join(directory, "report.html"), unjudgedHtml(row));
       } else {
+        // The doubt may be news to the lab that wrote the report.
+        if (result.doubt !== null) writeReport(directory, result);
         writeFileSync(join(directory, "result.json"), `${JSON.stringify(result)}\n`);
       }
       return { ...row, report: `${folder}/report.html` };

@@ -20,6 +20,8 @@ td code, .verdict, .count { white-space: nowrap; }
 .why { color: var(--soft); }
 .passed .verdict { color: var(--healthy-line); }
 .failed .verdict { color: var(--alarm); font-weight: 700; }
+.doubt { margin: 0 0 4px; padding: 2px 8px; border-radius: 6px; background: var(--warning); color: var(--ink); }
+tr:has(.doubt) .verdict { color: var(--warning-line); }
 .bar { width: 18%; }
 .bar div { margin-top: 5px; border-top: 12px solid; }
 @media print { body { margin: 0; } table { font-size: 11px; } code { font-size: 10px; } a { text-decoration: none; } nav { display: none; } }
@@ -55,19 +57,23 @@ function ruleText(name: string): string {
 }
 
 /** Returns a fallback HTML report, for a submission whose lab run wrote no report. */
-export function unjudgedHtml({ submission, summary }: ClassRow): string {
-  return page(`Raft lab report: ${submission}`, [`<p><b>Not judged.</b> ${escapeHtml(summary)}</p>`]);
+export function unjudgedHtml({ submission, doubt, summary }: ClassRow): string {
+  return page(`Raft lab report: ${submission}`, [`<p><b>Not judged.</b> ${escapeHtml(summary)}</p>`, doubtHtml(doubt)]);
 }
 
-function submissionRow({ submission, verdict, faults, codes, rules, summary, report }: ClassRow): string {
+function doubtHtml(doubt: string | null): string {
+  return doubt === null ? "" : `<p class="doubt"><b>In doubt:</b> ${escapeHtml(doubt)}</p>`;
+}
+
+function submissionRow({ submission, verdict, doubt, faults, codes, rules, summary, report }: ClassRow): string {
   const name = `<bdi>${escapeHtml(submission)}</bdi>`;
   const target = report?.toWellFormed().split("/").map(encodeURIComponent).join("/");
   const cells = [
     `<td class="name">${target === undefined ? name : `<a href="${target}">${name}</a>`}</td>`,
-    `<td class="verdict">${MARKS[verdict]} ${verdict}</td>`,
+    `<td class="verdict">${MARKS[verdict]} ${verdict}${doubt === null ? "" : ", in doubt"}</td>`,
     `<td>${faults}</td>`,
     `<td>${[...codes, ...rules].map((code) => `<code>${code}</code>`).join("<br>")}</td>`,
-    `<td class="why">${escapeHtml(summary)}</td>`,
+    `<td class="why">${doubtHtml(doubt)}${escapeHtml(summary)}</td>`,
   ];
   return `<tr class="${verdict.replace(" ", "-")}">${cells.join("")}</tr>`;
 }

@@ -1,3 +1,4 @@
+import { plural } from "../../../shared/text/plural.ts";
 import type { LabResult } from "../cluster/result.ts";
 import type { RuleName } from "../evidence/rules.ts";
 
@@ -33,6 +34,7 @@ export interface ClassResult {
 export interface ClassRow {
   readonly submission: string;
   readonly verdict: LabResult["verdict"];
+  readonly doubt: LabResult["doubt"];
   readonly faults: number;
   /** The submission's failure codes, without duplicates, in alphabetical order. */
   readonly codes: readonly RuleName[];
@@ -44,21 +46,23 @@ export interface ClassRow {
 }
 
 export function judgedRow({ name, reportFolder }: Submission, result: LabResult): ClassRow {
-  const { verdict, summary, scenarios } = result;
+  const { verdict, doubt, summary, scenarios } = result;
   const codes = [...new Set(scenarios.flatMap(({ failure }) => failure?.code ?? []))].sort();
   const rules = scenarios.flatMap(({ failure }) => failure?.rules ?? []).sort();
   const report = `${reportFolder}/report.html`;
-  return { submission: name, verdict, faults: codes.length, codes, rules, summary, report };
+  return { submission: name, verdict, doubt, faults: codes.length, codes, rules, summary, report };
 }
 
-export function unjudgedRow({ name }: Submission, summary: string): ClassRow {
-  return { submission: name, verdict: "not judged", faults: 0, codes: [], rules: [], summary, report: null };
+export function unjudgedRow({ name }: Submission, summary: string, doubt: string | null = null): ClassRow {
+  return { submission: name, verdict: "not judged", doubt, faults: 0, codes: [], rules: [], summary, report: null };
 }
 
 export function totalsOf(rows: readonly ClassRow[]): Pick<ClassResult, "summary" | "faults" | "rules"> {
   const count = (verdict: ClassRow["verdict"]) => rows.filter((row) => row.verdict === verdict).length;
+  const doubts = rows.filter(({ doubt }) => doubt !== null).length;
+  const advice = doubts === 0 ? "" : ` Rerun ${plural(doubts, "submission")} in doubt, because the machine was overloaded.`;
   return {
-    summary: `${count("passed")} of ${rows.length} passed, ${count("failed")} failed, ${count("not judged")} not judged.`,
+    summary: `${count("passed")} of ${rows.length} passed, ${count("failed")} failed, ${count("not judged")} not judged.${advice}`,
     faults: byFrequency(rows.flatMap(({ codes }) => codes)),
     rules: byFrequency(rows.flatMap(({ rules }) => rules)),
   };

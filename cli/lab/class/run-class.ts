@@ -2,12 +2,13 @@ import { availableParallelism } from "node:os";
 import { resolve } from "node:path";
 import { plural } from "../../../shared/text/plural.ts";
 import type { LabResult } from "../cluster/result.ts";
+import { DOUBTS } from "../failures/load-doubt.ts";
+import { MachineLoad } from "../failures/machine-load.ts";
 import { ClassFiles } from "./class-files.ts";
 import type { ClassResult, ClassRow, Submission } from "./class-result.ts";
 import { judgedRow, totalsOf, unjudgedRow } from "./class-result.ts";
 import type { LabChildEnd } from "./lab-child.ts";
 import { runLabChild } from "./lab-child.ts";
-import { MachineLoad } from "./machine-load.ts";
 import { localWord, withSubmission } from "./submission-template.ts";
 import { findSubmissions } from "./submissions.ts";
 
@@ -26,7 +27,6 @@ export interface ClassOptions {
 
 const MAX_DEFAULT_JOBS = 8;
 const PORT_IN_USE = /EADDRINUSE|address already in use|only one usage of each socket|WinError 10048/i;
-const STARVED = "the machine was overloaded";
 
 /**
  * Grades each submission folder of a directory, and writes the results table. After an interruption, the table has the
@@ -102,17 +102,16 @@ class ClassRun {
     const { obstacle } = submission;
     const { outcome, mayComeFromLoad } =
       obstacle === null ? await this.#runLab(submission) : { outcome: obstacle, mayComeFromLoad: false };
-    const result = typeof outcome === "string" ? null : outcome;
-    if (signal.aborted && result === null) return false;
-    let row = typeof outcome === "string" ? unjudgedRow(submission, outcome) : judgedRow(submission, outcome);
-    const doubt =
-      obstacle === null && doubtOf(row, outcome, this.#load.wasStarved(beganAt) && mayComeFromLoad);
-    if (doubt && hasCompany) {
-      onProgress(`${row.submission}: will be rerun on its own because ${doubt}`);
+    if (signal.aborted && typeof outcome === "string") return false;
+    // A lab that ends at once, or without a result, has not measured the load itself.
+    const doubt = mayComeFromLoad && this.#load.wasStarved(beganAt) ? DOUBTS.overloaded : null;
+    const result = typeof outcome === "string" ? null : { ...outcome, doubt: outcome.doubt ?? doubt };
+    const row = result === null ? unjudgedRow(submission, String(outcome), doubt) : judgedRow(submission, result);
+    const reason = hasCompany && obstacle === null && rerunReason(row, outcome, mayComeFromLoad);
+    if (reason) {
+      onProgress(`${row.submission}: will be rerun on its own because ${reason}`);
       return true;
     }
-    if (doubt === STARVED)
-      row = { ...row, summary: `The machine was overloaded, so rerun this submission. ${row.summary}` };
     this.#rows.set(submission, this.#files.addReport(submission.reportFolder, row, result));
     this.#files.update(this.#result());
     const detail = {
@@ -121,8 +120,8 @@ class ClassRun {
       "not judged": `. ${row.summary}`,
     };
     const count = `[${this.#rows.size}/${this.#submissions.length}]`;
-    onProgress(`${count} ${row.submission}: ${row.verdict}${detail[row.verdict]}`);
-    if (doubt === STARVED) this.#notes.push(`Rerun ${row.submission} because ${doubt}.`);
+    const warning = row.doubt === null ? "" : ` [In doubt: ${row.doubt}]`;
+    onProgress(`${count} ${row.submission}: ${row.verdict}${detail[row.verdict]}${warning}`);
     return false;
   }
 
@@ -164,8 +163,8 @@ class ClassRun {
 }
 
 /** Returns a reason to blame the machine for a result instead of the submission, or null. */
-function doubtOf({ verdict }: ClassRow, outcome: LabResult | string, suspectsLoad: boolean): string | null {
-  if (verdict === "passed") return null;
-  if (PORT_IN_USE.test(JSON.stringify(outcome))) return "a port was in use";
-  return suspectsLoad ? STARVED : null;
+function rerunReason({ verdict, doubt }: ClassRow, outcome: LabResult | string, mayComeFromLoad: boolean): string | null {
+  if (verdict !== "passed" && PORT_IN_USE.test(JSON.stringify(outcome))) return "a port was in use";
+  // A violation of safety stands even if checks were skipped, because a second run might miss it.
+  return doubt !== null && (verdict !== "failed" || mayComeFromLoad) ? "the machine was overloaded" : null;
 }

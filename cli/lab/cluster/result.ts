@@ -11,6 +11,8 @@ export interface LabResult {
   readonly ok: boolean;
   /** `not judged`: no scenario has failed, but the lab never saw the program run Raft, or saw no write in a log. */
   readonly verdict: "passed" | "failed" | "not judged";
+  /** Why a busy machine makes the verdict unreliable, or null. */
+  readonly doubt: string | null;
   /** The name of the submission. */
   readonly name: string;
   readonly program: string;
@@ -68,6 +70,8 @@ export interface ScenarioResult {
   /** `not run`: an earlier scenario has shown that the nodes do not run, or elect no leader. */
   readonly result: "held" | "failed" | "left out" | "not run";
   readonly sentences: readonly string[];
+  /** What the scenario did not show, unless the options asked for that. */
+  readonly caveat?: string | undefined;
   readonly failure: Failure | null;
   readonly fromMs: number;
   readonly toMs: number;

@@ -3,6 +3,12 @@ import { CODING_ERROR } from "../cluster/printed-errors.ts";
 import type { LabResult } from "../cluster/result.ts";
 import type { LabSymptom, RuleName } from "../evidence/rules.ts";
 
+/** The values of `doubt`. They have no times, so that equal results give the same class.csv. */
+export const DOUBTS = {
+  overloaded: "The machine was overloaded and may have affected this result. Rerun the lab when it is less busy.",
+  skipped: "Checks were skipped while the machine was overloaded. Rerun the lab when it is less busy.",
+} as const;
+
 /** A correct program can break these rules if it gets too little processor time. */
 export const TIMED_RULES: readonly RuleName[] = [
   "starts",

@@ -42,10 +42,11 @@ const labelled = ([label, part]: [string, string]): ReportBlock => ({ type: "tex
 const table = (head: string[], rows: string[][]): ReportBlock => ({ type: "table", rows: [head, ...rows] });
 
 export function reportBlocks(lab: LabResult): ReportBlock[] {
-  const { name, program, date, verdict, summary, notes, lastLines, scenarios } = lab;
+  const { name, program, date, verdict, doubt, summary, notes, lastLines, scenarios } = lab;
   const failed = scenarios.find(({ failure }) => failure !== null);
   return [
     { type: "heading", level: 1, text: `Raft lab report: ${verdict}` },
+    ...(doubt === null ? [] : [labelled(["In doubt", doubt])]),
     { type: "byline", name, text: `${program}, run on ${date.slice(0, 10)} at ${date.slice(11, 16)} UTC` },
     ...(failed ? firstFailure(failed) : [labelled(["Result", summary])]),
     ...linesBlock("Last lines of program output", lastLines.map(lineText), true),

@@ -11,12 +11,13 @@ const MARKS: Record<OverviewRow["result"], string> = {
   "not run": "",
 };
 
+/** The heading stays amber if a doubt stands between it and the byline. */
 const STYLE = `${BASE_STYLE}
 html { print-color-adjust: exact; -webkit-print-color-adjust: exact; }
 body { max-width: 880px; }
-h1 { padding: 10px 14px; border: 1px solid var(--warning-line); border-radius: 10px; background: var(--warning); }
-#raft-lab-report-passed { border-color: var(--healthy-line); background: var(--healthy); }
-#raft-lab-report-failed { border-color: var(--alarm); background: var(--alarm); color: #fff; }
+h1, h1 + p:has(b) { padding: 10px 14px; border: 1px solid var(--warning-line); border-radius: 10px; background: var(--warning); }
+#raft-lab-report-passed:has(+ .byline) { border-color: var(--healthy-line); background: var(--healthy); }
+#raft-lab-report-failed:has(+ .byline) { border-color: var(--alarm); background: var(--alarm); color: #fff; }
 .byline { margin: 12px 0; color: var(--soft); font-size: 13px; }
 .byline strong { display: block; color: var(--ink); font-size: 18px; }
 h2 + p { margin-top: 4px; color: var(--soft); }

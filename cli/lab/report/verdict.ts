@@ -2,6 +2,7 @@ import { plural } from "../../../shared/text/plural.ts";
 import type { LabEvidence, LabFindings } from "../cluster/findings.ts";
 import type { LabResult, ScenarioResult } from "../cluster/result.ts";
 import { RESULT_WORDS } from "../cluster/result.ts";
+import { isSolo } from "../evidence/scenario-list.ts";
 import type { PaperRule } from "./figure-2.ts";
 import { FIGURE_2 } from "./figure-2.ts";
 
@@ -28,6 +29,20 @@ export function uncheckedRules(
   return Object.values<PaperRule>(FIGURE_2)
     .filter((rule) => !isChecked(rule))
     .map(({ text }) => text);
+}
+
+/** Whether scenario 11 or 12 skipped a check that the options asked for. */
+export function skipsChecks({ name, result, caveat }: ScenarioResult): boolean {
+  return isSolo(name) && (result === "left out" || caveat !== undefined);
+}
+
+/** Whether a pass lacks something that its scenarios can show. `isOwn`: the lab checks no single rules of Raft Lite. */
+export function isPartialPass({ verdict, scenarios, unchecked }: LabResult, isOwn: boolean): boolean {
+  const open = Object.values<PaperRule>(FIGURE_2).filter(({ text }) => !isOwn && unchecked.includes(text));
+  const isPartial = ({ name, result }: ScenarioResult): boolean =>
+    // Only `--in-memory` skips the restart.
+    name !== "restart" && (result === "left out" || open.some(({ scenario }) => scenario === name));
+  return verdict === "passed" && scenarios.some((one) => (isSolo(one.name) ? skipsChecks(one) : isPartial(one)));
 }
 
 export function summaryOf(

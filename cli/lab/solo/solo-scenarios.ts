@@ -72,7 +72,7 @@ export async function runSoloScenario(
         : await runChecks(node, LOG_CHECKS, await learnLog(node, findings), excused);
     for (const key of results.held) findings.evidence.add(key);
     need(results.held.length + results.broken.length > 0, results.skipped[0]?.[1] ?? "");
-    return withExits(node, { ...start, ...described(results), toMs: cluster.now });
+    return withExits(node, { ...start, ...described(results), caveat: caveatOf(results, excused), toMs: cluster.now });
   } catch (error) {
     if (!(error instanceof Skip)) throw error;
     return withExits(
@@ -149,6 +149,13 @@ async function runChecks<Subject>(
     }
   }
   return results;
+}
+
+/** Names the checks that were skipped although the options asked for them, with each reason once. */
+function caveatOf({ skipped }: CheckResults, excused: ReadonlyMap<RuleKey, string>): string | undefined {
+  const byReason = Map.groupBy(skipped.filter(([key]) => !excused.has(key)), ([, why]) => why);
+  const sentences = [...byReason].map(([why, all]) => `Skipped ${all.map(([key]) => key).join(", ")} because ${why}.`);
+  return sentences.join(" ") || undefined;
 }
 
 function described({

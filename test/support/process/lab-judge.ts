@@ -18,6 +18,11 @@ export const RULES = Object.entries<PaperRule>(FIGURE_2).map(([name, rule]) => (
   edits: BROKEN_RULES[name as keyof typeof FIGURE_2],
 }));
 
+/** Returns the source of a correct program after these edits. */
+export function editedProgram(status: Student["status"], edits: readonly Edit[]): string {
+  return sourceOf({ ...FURTHER_STUDENTS[0]!, peers: "urls", status }, false, [...WHOLE_PAPER, ...edits]);
+}
+
 /** Runs the lab on a correct program after these edits. */
 export function judge(
   sandbox: Sandbox,
@@ -26,10 +31,7 @@ export function judge(
   ...words: string[]
 ): Promise<Run> {
   const file = join(sandbox.directory, "node.py");
-  writeFileSync(
-    file,
-    sourceOf({ ...FURTHER_STUDENTS[0]!, peers: "urls", status }, false, [...WHOLE_PAPER, ...edits]),
-  );
+  writeFileSync(file, editedProgram(status, edits));
   return labRun(
     sandbox,
     "--cmd",

@@ -47,7 +47,9 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     handIn(sandbox, { [odd]: raft(), anna: raft("--bug forgets"), "index.html": "kill -9 $PPID" });
     const running = each(sandbox, "--json", "--scenarios", "1,2,restart", "--out", "class/out");
     expect((await running.ended(100_000)).code).toBe(0);
-    expect(read(sandbox, "class/out/class.csv").split("\r\n")).toEqual([
+    // The last column depends on the machine's load.
+    const rows = read(sandbox, "class/out/class.csv").split("\r\n");
+    expect(rows.map((row) => row.replace(/,[^,]*$/, ""))).toEqual([
       "submission,verdict,faults,codes,report,rules",
       `"'-O'Neil, ""Zoë"" $x {id}",passed,0,,"./-O'Neil, ""Zoë"" $x {id}/report.html",`,
       "anna,failed,1,survives-restart,./anna/report.html,",
@@ -144,8 +146,8 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
       expect((await running.ended()).code).toBe(signal === "SIGINT" ? 1 : null);
       if (signal === "SIGINT") expect(running.stderr).toMatch(/^raft-lite: .*interrupted.*\n$/);
       await until("no process is left", () => !pids.some(isRunning));
-      expect(read(sandbox, "lab-report/class.csv")).toContain(
-        "./anna/report.html,\r\nben,not judged,0,,,\r\ncem,",
+      expect(read(sandbox, "lab-report/class.csv")).toMatch(
+        /\.\/anna\/report.html,,[^,]*\r\nben,not judged,0,,,,\r\ncem,/,
       );
       expect(read(sandbox, "lab-report/index.html")).toContain("2 of 3 have no result");
     },

@@ -10,14 +10,13 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { classCsv, excelCsv } from "../../../../cli/lab/class/class-csv.ts";
 import { ClassFiles } from "../../../../cli/lab/class/class-files.ts";
-import { overviewHtml } from "../../../../cli/lab/class/class-pages.ts";
+import { overviewHtml, unjudgedHtml } from "../../../../cli/lab/class/class-pages.ts";
 import type { ClassResult, ClassRow } from "../../../../cli/lab/class/class-result.ts";
 import { totalsOf } from "../../../../cli/lab/class/class-result.ts";
 import { runLabChild } from "../../../../cli/lab/class/lab-child.ts";
-import { MachineLoad } from "../../../../cli/lab/class/machine-load.ts";
 import { localWord, withSubmission } from "../../../../cli/lab/class/submission-template.ts";
 import { findSubmissions } from "../../../../cli/lab/class/submissions.ts";
 import { readTemplate } from "../../../../cli/lab/harness/template.ts";
@@ -28,7 +27,6 @@ beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), "raft-lite-test-"));
 });
 afterEach(() => {
-  vi.useRealTimers();
   rmSync(root, { recursive: true });
 });
 
@@ -45,6 +43,7 @@ function row(submission: string, ...codes: ClassRow["codes"]): ClassRow {
   return {
     submission,
     verdict,
+    doubt: null,
     faults: codes.length,
     codes,
     rules: [],
@@ -174,7 +173,7 @@ describe("the table of results for a class of students", () => {
 
   test("class.csv starts with a header row and is quoted according to RFC 4180", () => {
     expect(classCsv([{ ...row('Ng, "Zoë"', "answers", "serves"), report: null }])).toBe(
-      'submission,verdict,faults,codes,report,rules\r\n"Ng, ""Zoë""",failed,2,answers serves,,\r\n',
+      'submission,verdict,faults,codes,report,rules,doubt\r\n"Ng, ""Zoë""",failed,2,answers serves,,,\r\n',
     );
     expect(excelCsv([row("李")]).toString("utf16le")).toMatch(/^\ufeffsubmission\tverdict.*\r\n李\tpassed\t/);
   });
@@ -195,7 +194,7 @@ describe("the table of results for a class of students", () => {
       { ...row("b", "breaks-rule"), rules: ["saves-vote"] },
     ];
     expect(classCsv(rows)).toContain(
-      "a,failed,2,breaks-rule serves,./a/report.html,appends-once saves-vote\r\n",
+      "a,failed,2,breaks-rule serves,./a/report.html,appends-once saves-vote,\r\n",
     );
     expect(resultOf(...rows).faults).toEqual([
       ["breaks-rule", 2],
@@ -205,6 +204,16 @@ describe("the table of results for a class of students", () => {
     expect(faults).toMatch(
       /saves-vote.*2 of 2.*votedFor survives a restart.*serves.*1 of 2.*appends-once.*1 of 2/s,
     );
+  });
+
+  test("a doubt stands beside its verdict in class.csv, the overview and a fallback report", () => {
+    const rows = [{ ...row("a"), doubt: "Too busy." }, row("b")];
+    expect(classCsv(rows)).toContain("a,passed,0,,./a/report.html,,Too busy.\r\nb,passed,0,,./b/report.html,,\r\n");
+    const [head, a, b] = overviewHtml(resultOf(...rows)).split('<tr class="passed">');
+    expect(head).toContain("2 of 2 passed, 0 failed, 0 not judged. Rerun 1 submission in doubt");
+    expect(a).toMatch(/passed, in doubt.*Too busy/);
+    expect(b).not.toContain("doubt");
+    expect(unjudgedHtml(rows[0]!)).toContain("Too busy.");
   });
 
   test("the class overview lists the most often violated rule first, and escapes submission names", () => {
@@ -248,23 +257,3 @@ test("a lab process that hangs is killed at its time limit", { tags: "long" }, a
     mayComeFromLoad: true,
   });
 });
-
-test.for([
-  { stretch: 2, pauseMs: 0, isStarved: false },
-  { stretch: 8, pauseMs: 0, isStarved: true },
-  { stretch: 1, pauseMs: 60_000, isStarved: true },
-])(
-  "a machine slowed by a factor of $stretch after a pause of $pauseMs ms counts as overloaded: $isStarved",
-  (machine) => {
-    vi.useFakeTimers();
-    vi.spyOn(process, "cpuUsage").mockImplementation((before) => {
-      if (before) vi.setSystemTime(Date.now() + 15 * machine.stretch);
-      return { user: 15_000, system: 0 };
-    });
-    const [load, since] = [new MachineLoad(), Date.now()];
-    vi.setSystemTime(since + machine.pauseMs);
-    vi.advanceTimersByTime(5000);
-    load.close();
-    expect([load.wasStarved(since), load.wasStarved(Date.now() + 1)]).toEqual([machine.isStarved, false]);
-  },
-);

@@ -32,6 +32,7 @@ const failure = {
 const failed: LabResult = {
   ok: false,
   verdict: "failed",
+  doubt: null,
   name: "Zoë <3",
   lastLines: [],
   program: "x",
@@ -61,6 +62,14 @@ test("a passed run prints one line about its unchecked rules, and its report end
   );
   expect(toHtml(reportBlocks(passed))).toMatch(/<li>Second rule.<\/li><\/ul>\n<\/html>\n$/);
   expect(closingLines({ ...failed, unchecked }).join()).not.toMatch(/checked/);
+});
+
+test.for(["passed", "failed", "not judged"] as const)("a doubt stands beside the verdict %s", (verdict) => {
+  const lab: LabResult = { ...failed, verdict, doubt: "Too busy.", summary: "Summary." };
+  expect(closingLines(lab).slice(-2)).toEqual(["Summary.", "In doubt: Too busy."]);
+  expect(toHtml(reportBlocks(lab))).toContain(`${verdict}</h1>\n<p><b>In doubt: </b>Too busy.</p>`);
+  expect(toMarkdown(reportBlocks(lab))).toContain(`${verdict}\n\n**In doubt:** Too busy.\n`);
+  expect(closingLines(failed).join() + toHtml(blocks) + toMarkdown(blocks)).not.toContain("doubt");
 });
 
 test.each(Object.values(OWN_PROGRAMS))("a run of %s does not mention unchecked rules", (program) => {

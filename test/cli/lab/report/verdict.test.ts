@@ -1,6 +1,24 @@
 import { expect, test } from "vitest";
 import type { LabFindings } from "../../../../cli/lab/cluster/findings.ts";
-import { summaryOf } from "../../../../cli/lab/report/verdict.ts";
+import type { LabResult } from "../../../../cli/lab/cluster/result.ts";
+import { FIGURE_2 } from "../../../../cli/lab/report/figure-2.ts";
+import { isPartialPass, summaryOf } from "../../../../cli/lab/report/verdict.ts";
+
+test.for([
+  ["replication", "held", undefined, "syncs", false],
+  ["replication", "held", undefined, "commits", true],
+  ["reads", "left out", undefined, "syncs", true],
+  ["restart", "left out", undefined, "saves-log", false],
+  ["vote-rules", "held", undefined, "saves-vote", false],
+  ["log-rules", "held", "Skipped counts-sent", "counts-sent", true],
+  ["log-rules", "left out", undefined, "counts-sent", true],
+] as const)(
+  "a pass with the scenario %s (%s, caveat: %s) and the unchecked rule %s is partial: %s",
+  ([name, result, caveat, rule, expected]) => {
+    const lab = { verdict: "passed", scenarios: [{ name, result, caveat }], unchecked: [FIGURE_2[rule].text] };
+    expect(isPartialPass(lab as unknown as LabResult, false)).toBe(expected);
+  },
+);
 
 // `lab --each` prints the summary right after the verdict.
 test.for([
