@@ -24,6 +24,7 @@ td code, .verdict, .count { white-space: nowrap; }
 tr:has(.doubt) .verdict { color: var(--warning-line); }
 .bar { width: 18%; }
 .bar div { margin-top: 5px; border-top: 12px solid; }
+@media screen and (max-width: 600px) { thead, .bar, td:empty, .verdict + td { display: none; } tr { display: flex; flex-wrap: wrap; column-gap: 12px; padding: 6px 0; border-bottom: 1px solid var(--line); } td { padding: 0; border: 0; } td:last-child { width: 100%; } .name { width: auto; min-width: 0; font-weight: 600; } }
 @media print { body { margin: 0; } table { font-size: 11px; } code { font-size: 10px; } a { text-decoration: none; } nav { display: none; } }
 `;
 
@@ -58,14 +59,26 @@ function ruleText(name: string): string {
 
 /** Returns a fallback HTML report, for a submission whose lab run wrote no report. */
 export function unjudgedHtml({ submission, doubt, summary }: ClassRow): string {
-  return page(`Raft lab report: ${submission}`, [`<p><b>Not judged.</b> ${escapeHtml(summary)}</p>`, doubtHtml(doubt)]);
+  return page(`Raft lab report: ${submission}`, [
+    `<p><b>Not judged.</b> ${escapeHtml(summary)}</p>`,
+    doubtHtml(doubt),
+  ]);
 }
 
 function doubtHtml(doubt: string | null): string {
   return doubt === null ? "" : `<p class="doubt"><b>In doubt:</b> ${escapeHtml(doubt)}</p>`;
 }
 
-function submissionRow({ submission, verdict, doubt, faults, codes, rules, summary, report }: ClassRow): string {
+function submissionRow({
+  submission,
+  verdict,
+  doubt,
+  faults,
+  codes,
+  rules,
+  summary,
+  report,
+}: ClassRow): string {
   const name = `<bdi>${escapeHtml(submission)}</bdi>`;
   const target = report?.toWellFormed().split("/").map(encodeURIComponent).join("/");
   const cells = [

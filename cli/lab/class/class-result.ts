@@ -54,13 +54,25 @@ export function judgedRow({ name, reportFolder }: Submission, result: LabResult)
 }
 
 export function unjudgedRow({ name }: Submission, summary: string, doubt: string | null = null): ClassRow {
-  return { submission: name, verdict: "not judged", doubt, faults: 0, codes: [], rules: [], summary, report: null };
+  return {
+    submission: name,
+    verdict: "not judged",
+    doubt,
+    faults: 0,
+    codes: [],
+    rules: [],
+    summary,
+    report: null,
+  };
 }
 
 export function totalsOf(rows: readonly ClassRow[]): Pick<ClassResult, "summary" | "faults" | "rules"> {
   const count = (verdict: ClassRow["verdict"]) => rows.filter((row) => row.verdict === verdict).length;
   const doubts = rows.filter(({ doubt }) => doubt !== null).length;
-  const advice = doubts === 0 ? "" : ` Rerun ${plural(doubts, "submission")} in doubt, because the machine was overloaded.`;
+  const advice =
+    doubts === 0
+      ? ""
+      : ` Rerun ${plural(doubts, "submission")} in doubt, because the machine was overloaded.`;
   return {
     summary: `${count("passed")} of ${rows.length} passed, ${count("failed")} failed, ${count("not judged")} not judged.${advice}`,
     faults: byFrequency(rows.flatMap(({ codes }) => codes)),

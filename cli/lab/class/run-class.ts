@@ -106,7 +106,8 @@ class ClassRun {
     // A lab that ends at once, or without a result, has not measured the load itself.
     const doubt = mayComeFromLoad && this.#load.wasStarved(beganAt) ? DOUBTS.overloaded : null;
     const result = typeof outcome === "string" ? null : { ...outcome, doubt: outcome.doubt ?? doubt };
-    const row = result === null ? unjudgedRow(submission, String(outcome), doubt) : judgedRow(submission, result);
+    const row =
+      result === null ? unjudgedRow(submission, String(outcome), doubt) : judgedRow(submission, result);
     const reason = hasCompany && obstacle === null && rerunReason(row, outcome, mayComeFromLoad);
     if (reason) {
       onProgress(`${row.submission}: will be rerun on its own because ${reason}`);
@@ -163,7 +164,11 @@ class ClassRun {
 }
 
 /** Returns a reason to blame the machine for a result instead of the submission, or null. */
-function rerunReason({ verdict, doubt }: ClassRow, outcome: LabResult | string, mayComeFromLoad: boolean): string | null {
+function rerunReason(
+  { verdict, doubt }: ClassRow,
+  outcome: LabResult | string,
+  mayComeFromLoad: boolean,
+): string | null {
   if (verdict !== "passed" && PORT_IN_USE.test(JSON.stringify(outcome))) return "a port was in use";
   // A violation of safety stands even if checks were skipped, because a second run might miss it.
   return doubt !== null && (verdict !== "failed" || mayComeFromLoad) ? "the machine was overloaded" : null;

@@ -1,4 +1,5 @@
 import type { LabSymptom, RuleName } from "../evidence/rules.ts";
+import type { ScenarioName } from "../evidence/scenario-list.ts";
 import { CommandSender } from "./command-sender.ts";
 import type { Failure } from "./result.ts";
 
@@ -52,6 +53,10 @@ export class LabFindings {
   readonly notes = new Set<string>();
   /** The observations so far, which decide which rules count as checked (figure-2.ts). */
   readonly evidence = new Set<LabEvidence>();
+  /** The `caveat` of each scenario that runs on a cluster. */
+  readonly caveats = new Map<ScenarioName, string>();
+  /** In scenario 11 or 12, the node granted two votes in one term. Only scenario 8 can fail it for that. */
+  votesTwice = false;
   readonly sender: CommandSender;
   /** The rules for which a wait has already timed out. */
   readonly timedOut = new Set<RuleName>();

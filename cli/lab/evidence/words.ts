@@ -17,7 +17,11 @@ export function shortened(text: string, length: number): string {
 
 /** Keeps the output of the program under test from being read as HTML or SVG. */
 export function escapeHtml(text: string): string {
-  return printable(text).replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
+  return printable(text)
+    .replaceAll("&", "&amp;")
+    .replaceAll("<", "&lt;")
+    .replaceAll(">", "&gt;")
+    .replaceAll('"', "&quot;");
 }
 
 export function inTerm(term: number | null): string {

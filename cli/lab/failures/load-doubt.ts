@@ -5,7 +5,8 @@ import type { LabSymptom, RuleName } from "../evidence/rules.ts";
 
 /** The values of `doubt`. They have no times, so that equal results give the same class.csv. */
 export const DOUBTS = {
-  overloaded: "The machine was overloaded and may have affected this result. Rerun the lab when it is less busy.",
+  overloaded:
+    "The machine was overloaded and may have affected this result. Rerun the lab when it is less busy.",
   skipped: "Checks were skipped while the machine was overloaded. Rerun the lab when it is less busy.",
 } as const;
 

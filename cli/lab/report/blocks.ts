@@ -143,14 +143,14 @@ export function headingOf({ number, title, result }: ScenarioResult): string {
 }
 
 function overviewRow(scenario: ScenarioResult): OverviewRow {
-  const { number, title, result, failure, sentences } = scenario;
-  const leftOut = result === "left out" ? (sentences[0] ?? "").replace(/^Skipped because /, "") : "";
+  const { number, title, result, failure, sentences, caveat = "" } = scenario;
+  const remark = result === "left out" ? (sentences[0] ?? "").replace(/^Skipped because /, "") : caveat;
   return {
     name: `${number}. ${title}`,
     result,
     why:
       failure === null
-        ? leftOut
+        ? remark
         : `${failure.code}: ${failure.rules?.join(", ") ?? failure.cause ?? failure.evidence}`,
     heading: result === "not run" ? null : headingOf(scenario),
   };

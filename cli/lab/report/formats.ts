@@ -31,6 +31,7 @@ th, td { overflow-wrap: anywhere; }
 .overview :is(th, td) { padding-left: 8px; }
 th, td:not(:last-child) { white-space: nowrap; }
 .held td:nth-child(2) { color: var(--healthy-line); }
+.held:has(td:nth-child(3):not(:empty)) td:nth-child(2) { color: var(--warning-line); }
 .failed { background: var(--alarm); color: #fff; }
 .failed a { color: inherit; }
 .failed td:not(:last-child) { font-weight: 700; }

@@ -22,7 +22,16 @@ const MAX_TICKS = 10;
 /** A candidate may last only a millisecond. */
 const MIN_CANDIDATE_WIDTH = 8;
 
-type BoxStyle = "solid" | "plain" | "tinted" | "dashed" | "down";
+type BoxStyle = "solid" | "plain" | "tinted" | "dashed" | "down" | "silent";
+
+const ROLE_STYLES: Record<RolePhase["state"], BoxStyle> = {
+  Leader: "solid",
+  Follower: "plain",
+  Candidate: "dashed",
+  Down: "down",
+  Paused: "silent",
+  "No answer": "silent",
+};
 
 /** Draws a timeline with a row for each node, which shows its role at each moment. */
 export function timelinePicture(
@@ -40,23 +49,28 @@ export function timelinePicture(
     Math.round(LEFT + (fullWidth - LEFT - 1) * Math.min(1, Math.max(0, (ms - fromMs) / spanMs)));
   const boxes = ids.flatMap((id, row) => {
     const phases = timeline.filter((phase) => phase.id === id);
-    const drawn = phases.flatMap(({ atMs, state, term, isCutOff }, at) => {
-      const endMs = phases[at + 1]?.atMs ?? toMs;
+    const walls = phases.flatMap(({ atMs, isCutOff }, at) => {
+      const width = isCutOff ? xOf(phases[at + 1]?.atMs ?? toMs) - xOf(atMs) : 0;
+      return width > 0
+        ? `<rect x="${xOf(atMs)}" y="${row * ROW + BOX + 4}" width="${width}" height="4" fill="${AMBER}"/>`
+        : [];
+    });
+    // A role continues when a poll confirms it, or a partition begins or ends.
+    const roles = phases.filter(
+      ({ state, term }, at) => state !== phases[at - 1]?.state || term !== phases[at - 1]?.term,
+    );
+    const drawn = roles.flatMap(({ atMs, state, term }, at) => {
+      const endMs = roles[at + 1]?.atMs ?? toMs;
       const isBrief = state === "Candidate" && atMs >= fromMs && atMs < toMs;
       const width = Math.max(xOf(endMs) - xOf(atMs), isBrief ? MIN_CANDIDATE_WIDTH : 0);
       const x = Math.max(LEFT, xOf(endMs) - width);
       if (width === 0) return [];
       const shownTerm = state === "Leader" || state === "Follower" || state === "Candidate" ? term : null;
-      const style =
-        state === "Leader" ? "solid" : state === "Follower" ? "plain" : state === "Down" ? "down" : "dashed";
       const names =
         shownTerm === null ? [state] : [`${state}, term ${term}`, `${state[0]} ${term}`, `${term}`];
-      const wall = isCutOff
-        ? `<rect x="${x}" y="${row * ROW + BOX + 4}" width="${width}" height="4" fill="${AMBER}"/>`
-        : "";
-      return { svg: box(x, row, width, shownTerm, style, names) + wall, isOnTop: isBrief };
+      return { svg: box(x, row, width, shownTerm, ROLE_STYLES[state], names), isOnTop: isBrief };
     });
-    return drawn.sort((a, b) => Number(a.isOnTop) - Number(b.isOnTop)).map(({ svg }) => svg);
+    return [...walls, ...drawn.sort((a, b) => Number(a.isOnTop) - Number(b.isOnTop)).map(({ svg }) => svg)];
   });
   const ticks = roundTicks(fromMs, toMs, Math.ceil((MAX_TICKS * fullWidth) / WIDTH)).map((ms) =>
     axisLabel(xOf(ms), `${ms / 1000} s`),
@@ -133,6 +147,7 @@ function box(
     tinted: `fill="${colour}" fill-opacity="0.16"`,
     dashed: `fill="#fff" stroke="${colour}" stroke-dasharray="4 3"`,
     down: `fill="${RED}" fill-opacity="0.2"`,
+    silent: `fill="${AMBER}" fill-opacity="0.25"`,
   }[style];
   const place = `x="${x}" y="${row * ROW + 1}" height="${BOX}"`;
   const rect = `<rect ${place} width="${width}" rx="3" ${paint}><title>${escapeHtml(names[0] ?? "")}</title></rect>`;

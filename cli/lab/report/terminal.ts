@@ -27,7 +27,13 @@ export function closingLines(lab: LabResult): string[] {
   const { notes, lastLines, summary, doubt } = lab;
   const last =
     lastLines.length === 0 ? [] : ["Last lines of program output:", ...lastLines.map(lineText), ""];
-  return [...last, ...(listsUnchecked(lab) ? [coverageLine(lab)] : []), ...notes, summary, ...(doubt === null ? [] : [`In doubt: ${doubt}`])];
+  return [
+    ...last,
+    ...(listsUnchecked(lab) ? [coverageLine(lab)] : []),
+    ...notes,
+    summary,
+    ...(doubt === null ? [] : [`In doubt: ${doubt}`]),
+  ];
 }
 
 export function reportLine(out: string): string {

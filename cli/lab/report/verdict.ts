@@ -42,13 +42,15 @@ export function isPartialPass({ verdict, scenarios, unchecked }: LabResult, isOw
   const isPartial = ({ name, result }: ScenarioResult): boolean =>
     // Only `--in-memory` skips the restart.
     name !== "restart" && (result === "left out" || open.some(({ scenario }) => scenario === name));
-  return verdict === "passed" && scenarios.some((one) => (isSolo(one.name) ? skipsChecks(one) : isPartial(one)));
+  return (
+    verdict === "passed" && scenarios.some((one) => (isSolo(one.name) ? skipsChecks(one) : isPartial(one)))
+  );
 }
 
 export function summaryOf(
   verdict: LabResult["verdict"],
   scenarios: readonly ScenarioResult[],
-  { unseen, hasJudgedWrite }: LabFindings,
+  { unseen, hasJudgedWrite, votesTwice }: LabFindings,
 ): string {
   if (unseen !== null) return `Cannot judge the program because the lab never saw it run Raft: ${unseen.why}`;
   const count = (result: ScenarioResult["result"]) => scenarios.filter((one) => one.result === result).length;
@@ -65,7 +67,10 @@ export function summaryOf(
   }
   const failed = scenarios.filter(({ failure }) => failure !== null);
   const [first] = failed;
-  if (first === undefined) return held;
+  if (first === undefined)
+    return votesTwice
+      ? `${held} But A seems to vote for two candidates in one term, which scenario 8 tests.`
+      : held;
   const codes = [...new Set(failed.map(({ failure }) => failure?.code))];
   const faults = `${plural(codes.length, "fault")}: ${codes.join(", ")}.`;
   return `${held} ${faults} "${first.title}" failed: ${first.failure?.evidence}`;

@@ -66,13 +66,19 @@ export async function runSoloScenario(
       node = new SoloNode(await clusters.soloPlace(), ports);
       await learn(node);
     });
+    findings.votesTwice ||= !node.samples.refusesSecondVote;
     const results =
       name === "vote-rules"
         ? await runChecks(node, VOTE_CHECKS, node, excused)
         : await runChecks(node, LOG_CHECKS, await learnLog(node, findings), excused);
     for (const key of results.held) findings.evidence.add(key);
     need(results.held.length + results.broken.length > 0, results.skipped[0]?.[1] ?? "");
-    return withExits(node, { ...start, ...described(results), caveat: caveatOf(results, excused), toMs: cluster.now });
+    return withExits(node, {
+      ...start,
+      ...described(results),
+      caveat: caveatOf(results, excused),
+      toMs: cluster.now,
+    });
   } catch (error) {
     if (!(error instanceof Skip)) throw error;
     return withExits(
@@ -153,8 +159,13 @@ async function runChecks<Subject>(
 
 /** Names the checks that were skipped although the options asked for them, with each reason once. */
 function caveatOf({ skipped }: CheckResults, excused: ReadonlyMap<RuleKey, string>): string | undefined {
-  const byReason = Map.groupBy(skipped.filter(([key]) => !excused.has(key)), ([, why]) => why);
-  const sentences = [...byReason].map(([why, all]) => `Skipped ${all.map(([key]) => key).join(", ")} because ${why}.`);
+  const byReason = Map.groupBy(
+    skipped.filter(([key]) => !excused.has(key)),
+    ([, why]) => why,
+  );
+  const sentences = [...byReason].map(
+    ([why, all]) => `Skipped ${all.map(([key]) => key).join(", ")} because ${why}.`,
+  );
   return sentences.join(" ") || undefined;
 }
 

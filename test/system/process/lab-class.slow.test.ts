@@ -61,7 +61,9 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
       faults: [["survives-restart", 1]],
     });
     expect(running.stderr).toMatch(/^\[\d\/3\] anna: failed \(survives-restart\)$/m);
-    expect(read(sandbox, `class/out/${odd}/report.html`)).toContain(`<strong>${odd}</strong>`);
+    expect(read(sandbox, `class/out/${odd}/report.html`)).toContain(
+      `<strong>${odd.replaceAll('"', "&quot;")}</strong>`,
+    );
     expect(read(sandbox, "class/out/index.html_/report.html")).toContain("exited without a result (SIGKILL)");
     expect(JSON.parse(read(sandbox, "class/out/anna/result.json")).verdict).toBe("failed");
     expect(readdirSync(sandbox.directory)).toEqual(["class"]);

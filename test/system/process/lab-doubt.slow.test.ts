@@ -22,17 +22,22 @@ describe.skipIf(IS_WINDOWS)("the lab's doubt", { timeout: 180_000 }, () => {
   test.for([
     ["a program with three log bugs fails with all three named", LOG_BUGS, "failed", LOG_RULES],
     ["a correct program passes", [], "passed", undefined],
-  ] as const)("%s, or the lab has a reason to doubt", rounds, async ([, edits, verdict, rules], { sandbox }) => {
-    const run = await judge(sandbox, "lab", edits, "--scenarios", "1,12");
-    const [election, logRules] = run.scenarios;
-    if (run.doubt === null) expect([run.verdict, run.failure?.rules], run.markdown).toEqual([verdict, rules]);
-    else expect(election!.result !== "held" || skipsChecks(logRules!), run.markdown).toBe(true);
-  });
+  ] as const)(
+    "%s, or the lab has a reason to doubt",
+    rounds,
+    async ([, edits, verdict, rules], { sandbox }) => {
+      const run = await judge(sandbox, "lab", edits, "--scenarios", "1,12");
+      const [election, logRules] = run.scenarios;
+      if (run.doubt === null)
+        expect([run.verdict, run.failure?.rules], run.markdown).toEqual([verdict, rules]);
+      else expect(election!.result !== "held" || skipsChecks(logRules!), run.markdown).toBe(true);
+    },
+  );
 
   test.concurrent.for([
     // The freeze outlasts the wait for the first node of scenario 12, which is twice the patience.
     ["passed", "1,12", LOG_BUGS, `case $PWD in */solo-*) ${freezesLab(17)};; esac`],
-    ["failed", "1,2", BROKEN_RULES["sends-entries"], freezesLab(4)],
+    ["failed", "1,2", BROKEN_RULES.commits, freezesLab(4)],
   ] as const)(
     "after a freeze, it is wherever the verdict %s is",
     async ([verdict, scenarios, edits, script], { sandbox }) => {
@@ -49,7 +54,8 @@ describe.skipIf(IS_WINDOWS)("the lab's doubt", { timeout: 180_000 }, () => {
       expect((JSON.parse(running.stdout) as ClassResult).submissions).toMatchObject([{ verdict, doubt }]);
       expect(JSON.parse(read("anna/result.json"))).toMatchObject({ verdict, doubt });
       expect(read("class.csv")).toMatch(new RegExp(`,doubt\r\nanna,${verdict},.*,${doubt}\r\n$`));
-      for (const file of ["index.html", "anna/report.html", "anna/report.md"]) expect(read(file)).toContain(doubt);
+      for (const file of ["index.html", "anna/report.html", "anna/report.md"])
+        expect(read(file)).toContain(doubt);
       expect(running.stderr).toMatch(new RegExp(`anna: ${verdict}.*${doubt}`));
     },
   );

@@ -1,6 +1,11 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
+import { overviewHtml } from "../../../cli/lab/class/class-pages.ts";
+import type { ClassRow } from "../../../cli/lab/class/class-result.ts";
+import { totalsOf } from "../../../cli/lab/class/class-result.ts";
+import { escapeHtml } from "../../../cli/lab/evidence/words.ts";
+import { DOUBTS } from "../../../cli/lab/failures/load-doubt.ts";
 import { checkRecordings } from "../../../cli/verify/check-recordings.ts";
 import { labRun } from "../../support/process/lab-run.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
@@ -22,7 +27,10 @@ describe.concurrent("`raft-lite lab`", () => {
     expect(markdown).not.toContain("Bootstrapping a new cluster");
     const seen = [...leaders, ...told.map(([, node, term]) => ({ node, term: Number(term) }))];
     for (const { node, term } of seen) expect(clusters[0]!.leaders).toContainEqual({ node, term });
-    for (const sentence of scenarios.flatMap(({ sentences }) => sentences)) expect(html).toContain(sentence);
+    for (const sentence of scenarios.flatMap(({ sentences }) => sentences))
+      expect(html).toContain(escapeHtml(sentence));
+    expect(markdown).toMatch(/^\| \[8\. .* \| Pre-vote stopped [ABC], so term \d+ had only one candidate/m);
+    expect(scenarios[7]!.sentences.join()).not.toContain("one vote per term");
     expect(markdown).toMatch(/There was no leader for \d.*SET x=5.*SET y=10.*SET z=20/s);
     for (const { startLines, steps } of scenarios) {
       expect(startLines[0]).toMatch(/raft-lite(\.js)? node --id A .*--port \d+ --peers /);
@@ -57,6 +65,35 @@ describe.concurrent("`raft-lite lab`", () => {
       expect(await page.evaluate(folded)).toBeGreaterThan(0);
       await page.emulateMedia({ media: "print" });
       expect(await page.evaluate(folded)).toBe(0);
+    },
+  );
+
+  test.skipIf(CHROMIUM === null)(
+    "a class's overview fits a phone, with each verdict and doubt in view",
+    async ({ sandbox }) => {
+      const row: ClassRow = {
+        submission: "W".repeat(80),
+        verdict: "failed",
+        doubt: DOUBTS.skipped,
+        faults: 2,
+        codes: ["breaks-rule", "leader-is-complete"],
+        rules: ["refuses-old-candidate"],
+        summary: "x".repeat(200),
+        report: "a/report.html",
+      };
+      const run = {
+        complete: true,
+        program: "/x".repeat(99),
+        flags: [],
+        date: "",
+        notes: [],
+        submissions: [row],
+      };
+      const page = await (await openBrowser(sandbox)).newPage({ viewport: { width: 360, height: 740 } });
+      await page.setContent(overviewHtml({ ...run, ...totalsOf([row]) }));
+      expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(360);
+      for (const text of ["failed, in doubt", DOUBTS.skipped])
+        expect(await page.getByText(text).isVisible()).toBe(true);
     },
   );
 

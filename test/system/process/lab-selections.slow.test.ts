@@ -1,6 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
+import { FIGURE_2 } from "../../../cli/lab/report/figure-2.ts";
 import { Random } from "../../../sim/random.ts";
 import { BROKEN_RULES, WHOLE_PAPER } from "../../cli/lab/students/broken-rules.ts";
 import type { Edit } from "../../cli/lab/students/programs.ts";
@@ -64,7 +65,29 @@ describe.concurrent("the lab", { timeout: 180_000 }, () => {
 
   test("names the election scenarios that were not chosen", async ({ sandbox }) => {
     const { notes } = await judge(sandbox, [ONLY_ELECTS], "1,3,6");
-    expect(notes).toEqual(["Only elections were tested.", 'Not selected: "Two candidates in one term".']);
+    expect(notes).toEqual([
+      "Only elections were tested.",
+      'Not selected: "Two candidates in one term", "The rules of voting".',
+    ]);
+  });
+
+  test("names all scenarios that were not chosen, and a double vote that none of the chosen ones fails", async ({
+    sandbox,
+  }) => {
+    const run = await judge(sandbox, [...WHOLE_PAPER, ...BROKEN_RULES["votes-once"]], "1,11,12");
+    expect(run.notes.find((note) => note.startsWith("Not selected"))?.match(/".*?"/g)).toHaveLength(9);
+    expect([run.code, run.summary]).toEqual([0, expect.stringContaining("seems to vote for two candidates")]);
+    expect(run.markdown).toMatch(
+      /^\| \[11\. .* passed \| Skipped .*votes-for-itself because A seems to vote for two/m,
+    );
+  });
+
+  test("says that pre-vote stopped the second candidate, and confirms no rule by that", async ({
+    sandbox,
+  }) => {
+    const run = await judge(sandbox, PRE_VOTE, "8");
+    expect(run.scenarios[0]!.caveat, run.markdown).toMatch(/^Pre-vote stopped [ABC]/);
+    expect(run.unchecked).toContain(FIGURE_2["votes-once"].text);
   });
 
   test.for([

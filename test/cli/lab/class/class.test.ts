@@ -208,7 +208,9 @@ describe("the table of results for a class of students", () => {
 
   test("a doubt stands beside its verdict in class.csv, the overview and a fallback report", () => {
     const rows = [{ ...row("a"), doubt: "Too busy." }, row("b")];
-    expect(classCsv(rows)).toContain("a,passed,0,,./a/report.html,,Too busy.\r\nb,passed,0,,./b/report.html,,\r\n");
+    expect(classCsv(rows)).toContain(
+      "a,passed,0,,./a/report.html,,Too busy.\r\nb,passed,0,,./b/report.html,,\r\n",
+    );
     const [head, a, b] = overviewHtml(resultOf(...rows)).split('<tr class="passed">');
     expect(head).toContain("2 of 2 passed, 0 failed, 0 not judged. Rerun 1 submission in doubt");
     expect(a).toMatch(/passed, in doubt.*Too busy/);
@@ -219,7 +221,7 @@ describe("the table of results for a class of students", () => {
   test("the class overview lists the most often violated rule first, and escapes submission names", () => {
     const html = overviewHtml(resultOf(row('<b> "#1?%', "answers", "serves"), row("b", "serves"), row("c")));
     expect(html).toMatch(/1 of 3 passed, 2 failed.*serves.*2 of 3.*answers.*1 of 3/s);
-    expect(html).toContain('<a href="%3Cb%3E%20%22%231%3F%25/report.html"><bdi>&lt;b&gt; "#1?%</bdi>');
+    expect(html).toContain('<a href="%3Cb%3E%20%22%231%3F%25/report.html"><bdi>&lt;b&gt; &quot;#1?%</bdi>');
   });
 });
 

@@ -31,3 +31,17 @@ test.for<(keyof typeof STEPS)[]>([
   ]);
   expect(timelinePicture(journal.timeline, 0, 60_000)).toContain("Candidate, term 2");
 });
+
+test("one candidacy is one box, even if a poll confirms it and a partition begins", () => {
+  const phase = { id: "A", state: "Candidate", term: 2, isCutOff: false } as const;
+  const timeline = [0, 100, 500].map((atMs) => ({ ...phase, atMs, isCutOff: atMs === 500 }));
+  const svg = timelinePicture(timeline, 0, 1000);
+  expect(svg.match(/<title>Candidate/g)).toHaveLength(1);
+  expect(svg).toMatch(/<rect x="452" [^>]*width="427" height="4"/);
+});
+
+test.for(["Paused", "No answer"] as const)("the state %s is not drawn as a candidate", (state) => {
+  const svg = timelinePicture([{ id: "A", atMs: 0, state, term: 2, isCutOff: false }], 0, 1000);
+  expect(svg).toContain(`>${state}</text>`);
+  expect(svg).not.toContain("stroke-dasharray");
+});

@@ -85,6 +85,11 @@ test('the table of scenarios has a "Why" column only if a scenario has a reason'
   expect(toMarkdown(blocks)).toContain("| Scenario | Result | Why |\n");
 });
 
+test("the table of scenarios shows the caveat of a passed scenario", () => {
+  const passed = reportBlocks({ ...failed, scenarios: [{ ...held, caveat: 'Skipped "x".' }] });
+  expect(toHtml(passed)).toContain("passed</td><td>Skipped &quot;x&quot;.</td>");
+});
+
 test.each([
   ["the first response while the nodes are starting", 0, 3000],
   ["the scenario's start if a node is running", 3200, 3200],

@@ -15,7 +15,11 @@ test.for([
 ] as const)(
   "a pass with the scenario %s (%s, caveat: %s) and the unchecked rule %s is partial: %s",
   ([name, result, caveat, rule, expected]) => {
-    const lab = { verdict: "passed", scenarios: [{ name, result, caveat }], unchecked: [FIGURE_2[rule].text] };
+    const lab = {
+      verdict: "passed",
+      scenarios: [{ name, result, caveat }],
+      unchecked: [FIGURE_2[rule].text],
+    };
     expect(isPartialPass(lab as unknown as LabResult, false)).toBe(expected);
   },
 );
