@@ -10,6 +10,8 @@ export interface ShownNode {
   readonly isLive: boolean;
   /** The node has stopped responding, so `state` may be stale. */
   readonly isOutdated: boolean;
+  /** The page cannot tell whether the node is up. */
+  readonly isUnseen?: boolean;
   readonly isCutOff: boolean;
   readonly isAsleep: boolean;
   /** The node has a leader, but has lacked committed entries for an election timeout. */
@@ -48,7 +50,8 @@ export function endOf({ logStart, log }: ShownState): number {
  */
 export function entriesBehind(node: ShownNode, nodes: readonly ShownNode[]): number {
   const { state, isLive, isCutOff, isCatchingUp } = node;
-  if (state === null || (isLive && state.leader !== null && !isCutOff && !isCatchingUp)) return 0;
+  if (state === null || node.isUnseen || (isLive && state.leader !== null && !isCutOff && !isCatchingUp))
+    return 0;
   const best = nodes.reduce((a, { state: b }) => (b && b.commitIndex > a.commitIndex ? b : a), state);
   const missing = best.commitIndex + 1 - endOf(state);
   // A deposed leader also lacks the entries that will replace its uncommitted ones.
@@ -64,6 +67,8 @@ export interface TimelineEvent {
   readonly key: number;
   /** In milliseconds, by the browser's clock or the simulator's. */
   readonly time: number;
+  /** The page did not see when the event happened, so `time` only sorts it. */
+  readonly isUndated?: boolean;
   /** 0 if the event belongs to no term. */
   readonly term: number;
   readonly sentence: Sentence;

@@ -1,3 +1,4 @@
+import { withStorage } from "../views/storage.ts";
 import { TabTimer } from "./tab-timer.ts";
 
 /** The body of a node's error response (RFC 9457). */
@@ -26,25 +27,18 @@ const UPLOAD_TIMEOUT_MS = 60_000;
 const LARGE_BODY_LENGTH = 128 * 1024;
 const TOKEN_KEY = "raft-lite-token";
 
-let token = withStorage((storage) => storage.getItem(TOKEN_KEY));
+let token = withStorage(() => sessionStorage.getItem(TOKEN_KEY));
 
 export function hasToken(): boolean {
   return token !== null;
 }
 
-/** Stores the token, which is sent with every request until the tab is closed. */
-export function setToken(text: string): void {
+/** Stores the token, which is sent with every request until the tab is closed. Returns whether it is another one. */
+export function setToken(text: string): boolean {
+  const isNew = text !== token;
   token = text;
-  withStorage((storage) => storage.setItem(TOKEN_KEY, text));
-}
-
-/** Runs `use` with the session storage. Returns null if the browser blocks that storage, as it does when it blocks cookies. */
-function withStorage<Result>(use: (storage: Storage) => Result): Result | null {
-  try {
-    return use(sessionStorage);
-  } catch {
-    return null;
-  }
+  withStorage(() => sessionStorage.setItem(TOKEN_KEY, text));
+  return isNew;
 }
 
 export function get<Body>(url: string, timeoutMs = READ_TIMEOUT_MS): Promise<PageResponse<Body>> {

@@ -5,6 +5,11 @@ export function Badge({ id, kind }: { readonly id: string; readonly kind: string
   return <span class={`badge ${kind}`}>{id}</span>;
 }
 
-export function NodeBadge({ node: { id, role, isLive } }: { readonly node: ShownNode }): VNode {
-  return <Badge id={id} kind={isLive ? role : "Down"} />;
+/** Returns the CSS class of a node's badge and disc. */
+export function kindOf({ role, isLive, isUnseen }: ShownNode): string {
+  return isLive ? role : isUnseen ? "Down unseen" : "Down";
+}
+
+export function NodeBadge({ node }: { readonly node: ShownNode }): VNode {
+  return <Badge id={node.id} kind={kindOf(node)} />;
 }

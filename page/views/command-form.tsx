@@ -25,7 +25,8 @@ export function CommandForm({
 }: CommandFormProps): VNode {
   const [command, setCommand] = useState(lastCommand);
   lastCommand = command;
-  const [receiver, setReceiver] = useState("");
+  const [chosen, setReceiver] = useState("");
+  const receiver = receivers.some(({ id }) => id === chosen) ? chosen : "";
   const [isCommandMissing, setCommandMissing] = useState(false);
   // The browser's own message for a required field disappears after a moment, and gives no example.
   const askForCommand = (event: Event) => {

@@ -81,7 +81,10 @@ export function Logs({
   return (
     <div
       class={isDense ? "logs panel dense" : "logs panel"}
-      style={{ "--columns": Math.max(4, end - firstIndex) }}
+      style={{
+        "--columns": Math.max(4, end - firstIndex),
+        "--id-length": Math.max(...nodes.map(({ id }) => id.length)),
+      }}
       data-indexes={marks?.has("indexes")}
     >
       <div class="legend">
@@ -162,7 +165,9 @@ function Facts({
           <NodeBadge node={node} />
         </button>
       ) : (
-        <NodeBadge node={node} />
+        <span class="name">
+          <NodeBadge node={node} />
+        </span>
       )}{" "}
       <div>
         <p>

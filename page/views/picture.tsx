@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import type { ShownNode } from "../shown.ts";
 import { shortened } from "../words.ts";
+import { kindOf } from "./badge.tsx";
 
 export interface Point {
   readonly x: number;
@@ -173,7 +174,7 @@ function wayBetween(from: NodePosition, to: NodePosition): (part: number) => Poi
 function Line({ from, to }: { readonly from: NodePosition; readonly to: NodePosition }): VNode | null {
   const isOpen =
     to.node.isLive && !from.node.isCutOff && !to.node.isCutOff && from.node.group === to.node.group;
-  if (isOpen && to.node.state?.leader !== from.node.id) return null;
+  if (to.node.isUnseen || (isOpen && to.node.state?.leader !== from.node.id)) return null;
   const part = isOpen ? 1 : 0.6;
   return (
     <line
@@ -221,7 +222,7 @@ function Disc({
   const [wallX, wallY] = [WALL_RADIUS * Math.cos(1), WALL_RADIUS * Math.sin(1)];
   return (
     <g
-      class={`disc ${isLive ? role : "Down"}`}
+      class={`disc ${kindOf(node)}`}
       transform={`translate(${x} ${y})`}
       onPointerUp={onChoose && (() => onChoose(id))}
     >

@@ -19,9 +19,9 @@ export function StoryList({
     <section class="story panel" aria-labelledby="story" tabIndex={0}>
       <h2 id="story">What happened</h2>
       <ol>
-        {timeline.slice(0, count).map(({ key, time, term, node, sentence: [what, why] }) => (
+        {timeline.slice(0, count).map(({ key, time, isUndated, term, node, sentence: [what, why] }) => (
           <li key={key} class={termClass(term)}>
-            <time class="note">{timeText(time)}</time>{" "}
+            <time class="note">{isUndated ? "not seen" : timeText(time)}</time>{" "}
             <p>
               <b>
                 {node !== undefined && (

@@ -1,15 +1,15 @@
 import type { ComponentChildren, VNode } from "preact";
 import { termClass } from "../../views/term-class.ts";
 import { clockTime, duration } from "../../words.ts";
-import type { Period, RoleHistory } from "../role-history.ts";
-import { HISTORY_MS } from "../role-history.ts";
+import type { Period, SeenHistory } from "../seen-history.ts";
+import { HISTORY_MS } from "../seen-history.ts";
 
 /** Shows each node's role and term during the last minute, and when the cluster had no leader. */
 export function LastMinute({
   history,
   ids,
 }: {
-  readonly history: RoleHistory;
+  readonly history: SeenHistory;
   readonly ids: readonly string[];
 }): VNode {
   const now = Date.now();
@@ -20,13 +20,19 @@ export function LastMinute({
       data-short={short}
       data-cut-off={isCutOff}
       title={`${text}, from ${clockTime(from)}`}
-      style={{ right: percent(now - to), width: percent(to - from) }}
+      style={{
+        right: percent(now - to),
+        width: percent(to - from),
+        "--long": text.length,
+        "--short": short.length,
+      }}
     >
       <span>{text}</span>
     </li>
   );
+  const unseen = (period: Period) => bar(period, "unseen", "Not seen");
   const periods = history.leadership(ids, now);
-  const gap = periods.findLast(({ isLed }) => !isLed);
+  const gap = periods.findLast(({ isLed }) => isLed === false);
   const lengthOf = ({ from, to }: Period) => duration(to - from);
   return (
     <section class="history panel" aria-labelledby="history">
@@ -48,18 +54,24 @@ export function LastMinute({
         <span>
           <i data-cut-off="true" /> cut off
         </span>
+        <span>
+          <i class="unseen" /> not seen
+        </span>
       </div>
       <Lane name="Cluster">
         {periods.map((one) =>
-          one.isLed
-            ? bar(one, "led", "Has a leader")
-            : bar(one, "leaderless", `No leader for ${lengthOf(one)}`, lengthOf(one)),
+          one.isLed === null
+            ? unseen(one)
+            : one.isLed
+              ? bar(one, "led", "Has a leader")
+              : bar(one, "leaderless", `No leader for ${lengthOf(one)}`, lengthOf(one)),
         )}
       </Lane>
       {ids.map((id) => (
         <Lane key={id} name={id}>
           {history.phasesOf(id, now).map((phase) => {
             const { role, term, isCutOff } = phase;
+            if (role === null) return unseen(phase);
             const text = role === "Down" ? role : `${role}, term ${term}${isCutOff ? ", cut off" : ""}`;
             return bar(
               phase,
