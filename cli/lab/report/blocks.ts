@@ -7,6 +7,7 @@ import type { Line, RolePhase } from "../evidence/journal.ts";
 import { logText, seconds } from "../evidence/words.ts";
 import { FIGURE_2 } from "./figure-2.ts";
 import { logsPicture, NARROW_WIDTH, timelinePicture } from "./pictures.ts";
+import { skipsChecks } from "./verdict.ts";
 
 /** A part of the report, which becomes HTML and Markdown (formats.ts). All texts are plain. */
 export type ReportBlock =
@@ -30,6 +31,8 @@ export interface OverviewRow {
   readonly name: string;
   readonly result: ScenarioResult["result"];
   readonly why: string;
+  /** The scenario passed, but skipped checks. */
+  readonly isPartial: boolean;
   /** The heading of the scenario's section in the report, or null if it has no section. */
   readonly heading: string | null;
 }
@@ -152,6 +155,7 @@ function overviewRow(scenario: ScenarioResult): OverviewRow {
       failure === null
         ? remark
         : `${failure.code}: ${failure.rules?.join(", ") ?? failure.cause ?? failure.evidence}`,
+    isPartial: result === "held" && skipsChecks(scenario),
     heading: result === "not run" ? null : headingOf(scenario),
   };
 }

@@ -31,7 +31,7 @@ th, td { overflow-wrap: anywhere; }
 .overview :is(th, td) { padding-left: 8px; }
 th, td:not(:last-child) { white-space: nowrap; }
 .held td:nth-child(2) { color: var(--healthy-line); }
-.held:has(td:nth-child(3):not(:empty)) td:nth-child(2) { color: var(--warning-line); }
+.partial td:nth-child(2) { color: var(--warning-line); }
 .failed { background: var(--alarm); color: #fff; }
 .failed a { color: inherit; }
 .failed td:not(:last-child) { font-weight: 700; }
@@ -59,11 +59,11 @@ function blockHtml(block: ReportBlock): string {
     case "overview": {
       const columns = overviewHead(block.rows);
       const head = columns.map((name) => tag("th", name)).join("");
-      const rows = block.rows.map(({ name, result, why, heading }) => {
+      const rows = block.rows.map(({ name, result, why, isPartial, heading }) => {
         const link =
           heading === null ? escapeHtml(name) : `<a href="#${anchorOf(heading)}">${escapeHtml(name)}</a>`;
         const cells = [`<td>${link}</td>`, tag("td", MARKS[result] + RESULT_WORDS[result]), tag("td", why)];
-        return `<tr class="${anchorOf(result)}">${cells.slice(0, columns.length).join("")}</tr>`;
+        return `<tr class="${isPartial ? "partial" : anchorOf(result)}">${cells.slice(0, columns.length).join("")}</tr>`;
       });
       return `<table class="overview"><tr>${head}</tr>\n${rows.join("\n")}</table>`;
     }

@@ -7,6 +7,7 @@ import { skipsChecks } from "../../../cli/lab/report/verdict.ts";
 import { BROKEN_RULES } from "../../cli/lab/students/broken-rules.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
 import { editedProgram, judge, rounds } from "../../support/process/lab-judge.ts";
+import { labRun } from "../../support/process/lab-run.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
 /** The lab's doubt about a verdict. These tests hold under any load, and are strictest on a quiet machine. */
@@ -33,6 +34,13 @@ describe.skipIf(IS_WINDOWS)("the lab's doubt", { timeout: 180_000 }, () => {
       else expect(election!.result !== "held" || skipsChecks(logRules!), run.markdown).toBe(true);
     },
   );
+
+  test("a short stall is enough if a check is skipped", async ({ sandbox }) => {
+    writeFileSync(join(sandbox.directory, "run.sh"), `${freezesLab(1.5)}; exit 1`);
+    const template = "LAB=$PPID sh run.sh {id} {port} {peers}";
+    const { code, doubt } = await labRun(sandbox, "--scenarios", "12", "--cmd", template);
+    expect([code, doubt]).toEqual([3, expect.stringContaining("overloaded")]);
+  });
 
   test.concurrent.for([
     // The freeze outlasts the wait for the first node of scenario 12, which is twice the patience.

@@ -88,6 +88,14 @@ test('the table of scenarios has a "Why" column only if a scenario has a reason'
 test("the table of scenarios shows the caveat of a passed scenario", () => {
   const passed = reportBlocks({ ...failed, scenarios: [{ ...held, caveat: 'Skipped "x".' }] });
   expect(toHtml(passed)).toContain("passed</td><td>Skipped &quot;x&quot;.</td>");
+  const partial = reportBlocks({
+    ...failed,
+    scenarios: [{ ...held, name: "log-rules", caveat: "Skipped." }],
+  });
+  expect([passed, partial].map((one) => /<tr class="(\w+)"/.exec(toHtml(one))![1])).toEqual([
+    "held",
+    "partial",
+  ]);
 });
 
 test.each([
