@@ -55,9 +55,9 @@ export const election: SimScenario = {
     const waits = simulation.nodes.map(({ deadline }) => `${deadline - simulation.now} ms`);
     yield simulation.scene(
       "Every node starts as a follower.",
-      `A follower waits to hear from a leader. The ring shows its election timeout, which each node picks at random: ${listed(waits)}.`,
+      `Each waits for a leader until its ring, a random election timeout, runs out: ${listed(waits)}.`,
       "timers",
-      { pace: 3 },
+      { pace: 1 },
     );
     yield () => candidateOf(simulation) !== undefined;
     const { id, hardState } = candidateOf(simulation)!;
@@ -65,17 +65,17 @@ export const election: SimScenario = {
     yield HALF_WAY_MS / 2;
     yield simulation.scene(
       `Node ${id} times out first and requests votes.`,
-      `Node ${id} is now a candidate for term ${hardState.term} and has voted for itself. A term is a numbered period with at most one leader.`,
+      `It is a candidate for term ${hardState.term} and has voted for itself. A term is a period with at most one leader.`,
       `${id} messages`,
-      { pace: 0.15 },
+      { pace: 0.09 },
     );
     yield () => others.every(({ hardState }) => hardState.votedFor === id);
     yield HALF_WAY_MS / 2;
     yield simulation.scene(
       `Nodes ${listed(idsOf(others))} vote for node ${id}.`,
-      "Each node has one vote per term. It votes for the first candidate that asks, unless that candidate is missing data, and rejects any later ones.",
+      "A node votes once per term, for the first candidate that asks and is not missing data.",
       `${idsOf(others).join(" ")} votes`,
-      { lastsMs: 1, pace: 0.1 },
+      { lastsMs: 1, pace: 0.06 },
     );
     yield () => simulation.leader !== undefined;
     yield simulation.scene(

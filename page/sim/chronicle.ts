@@ -28,6 +28,8 @@ export class Chronicle {
   /** The events so far, newest first. */
   readonly timeline: TimelineEvent[] = [];
   hidesPreVotes = false;
+  /** Names an entry. A lesson whose log cells have no room for commands replaces this function. */
+  nameOf = entryName;
   /** Describes the first committed entry that a node removed from its log. Null if no committed entry was lost. */
   lostWrite: string | null = null;
   readonly #now: () => number;
@@ -91,15 +93,19 @@ export class Chronicle {
       : isOwnTerm
         ? `A majority has a later entry from term ${hardState.term}, which commits all earlier entries too.`
         : `A majority has a copy, but the entry is not from term ${hardState.term}, so this breaks Raft's rule.`;
-    this.#add(hardState.term, [`commits ${named(added.length > MAX_NAMED ? added : commands)}.`, why], id);
+    this.#add(
+      hardState.term,
+      [`commits ${this.#named(added.length > MAX_NAMED ? added : commands)}.`, why],
+      id,
+    );
   }
 
   #dropped(entries: readonly Entry[]): Sentence {
     const lost = entries.find(({ index, term }) => this.#committed[index - 1]?.term === term);
     if (lost === undefined)
-      return [`drops ${named(entries)}`, "to match the leader's log. No committed write is lost."];
+      return [`drops ${this.#named(entries)}`, "to match the leader's log. No committed write is lost."];
     this.lostWrite ??= entryName(lost);
-    return [`drops ${named(entries)}`, "despite the commit. An acknowledged write is lost."];
+    return [`drops ${this.#named(entries)}`, "despite the commit. An acknowledged write is lost."];
   }
 
   #sentenceOf(node: SimNode, trace: RaftTrace): Sentence | null {
@@ -120,7 +126,7 @@ export class Chronicle {
           : [`votes for node ${trace.to}`, `in term ${trace.term}: ${this.#compared(trace.to, node)}`];
       case "vote-refused":
         return [
-          `rejects node ${trace.to}`,
+          `rejects ${trace.preVote ? "the pre-vote of " : ""}node ${trace.to}`,
           `for term ${trace.term}: ${trace.reason === "log-behind" ? this.#compared(trace.to, node) : trace.reason === "old-term" ? "that term has already begun." : REFUSALS[trace.reason]}`,
         ];
       case "leader":
@@ -147,9 +153,9 @@ export class Chronicle {
         // timeline.
         if (!trace.leader)
           return entry.term < trace.term
-            ? [`stores ${entryName(entry)},`, `an older entry from term ${entry.term}.`]
+            ? [`stores ${this.nameOf(entry)},`, `an older entry from term ${entry.term}.`]
             : null;
-        return [`appends ${entryName(entry)}`, "and sends it to the others."];
+        return [`appends ${this.nameOf(entry)}`, "and sends it to the others."];
       }
       default:
         return null;
@@ -173,8 +179,8 @@ export class Chronicle {
     this.timeline.unshift({ key: ++this.#count, time: this.#now(), term, sentence, node });
     this.timeline.splice(MAX_TIMELINE_EVENTS);
   }
-}
 
-function named(entries: readonly Entry[]): string {
-  return entries.length > MAX_NAMED ? `${entries.length} entries` : listed(entries.map(entryName));
+  #named(entries: readonly Entry[]): string {
+    return entries.length > MAX_NAMED ? `${entries.length} entries` : listed(entries.map(this.nameOf));
+  }
 }

@@ -6,15 +6,17 @@ import type { SimNode } from "./sim-node.ts";
 export const CLIENT_LATENCY_MS = 40;
 /** The picture has room for this many clients. */
 const MAX_CLIENTS = 2;
+/** Longer than the client of Figure 8 has to wait for its OK. */
+const CLIENT_TIMEOUT_MS = 3000;
 
 /**
  * A simulated client that sends one command to one node. It gets OK only when that node has committed the command. If the
- * node crashes, the client keeps waiting, as if it asked again after the restart.
+ * node crashes, the client waits until its timeout, as if it asked again after the restart.
  */
 export interface SimClient {
   readonly node: string;
   readonly command: string;
-  readonly state: "sending" | "waiting" | "ok" | "refused";
+  readonly state: "sending" | "waiting" | "ok" | "refused" | "timed-out";
   readonly sinceMs: number;
   /** The log entry that the node created for this client's command. */
   readonly entry?: Entry;
@@ -45,19 +47,24 @@ export class SimClients {
     }
     const why =
       node.raft === null ? "is down" : node.raft.role === "Leader" ? "is not ready" : "is not the leader";
-    this.#put({ node: node.id, command, state: node.raft === null ? "waiting" : "refused", sinceMs: now });
+    this.#put({ node: node.id, command, state: "refused", sinceMs: now });
     this.reply = `Node ${node.id} ${why}, so it did not accept ${printable(command)}.`;
   }
 
-  /** Gives OK to each waiting client, if the client's node has committed the client's entry. */
+  /** Gives OK to each waiting client, if the client's node has committed the client's entry before the timeout. */
   answer(nodeOf: (id: string) => SimNode, now: number): void {
     this.all = this.all.map((client) => {
-      const { node, state, entry, command } = client;
+      const { node, state, entry, command, sinceMs } = client;
       const { raft, commitIndex, entries } = nodeOf(node);
-      if (state !== "waiting" || entry === undefined || raft === null) return client;
-      if (commitIndex < entry.index || entries[entry.index - 1]?.term !== entry.term) return client;
-      if (client === this.all.at(-1)) this.reply = `OK: node ${node} committed ${printable(command)}.`;
-      return { ...client, state: "ok", sinceMs: now };
+      if (state !== "waiting" || entry === undefined) return client;
+      const isLate = now - sinceMs >= CLIENT_TIMEOUT_MS;
+      const isCommitted = commitIndex >= entry.index && entries[entry.index - 1]?.term === entry.term;
+      if (!isLate && (raft === null || !isCommitted)) return client;
+      if (client === this.all.at(-1))
+        this.reply = isLate
+          ? `The client timed out without an OK, so it does not know whether ${printable(command)} took effect.`
+          : `OK: node ${node} committed ${printable(command)}.`;
+      return { ...client, state: isLate ? "timed-out" : "ok", sinceMs: now };
     });
   }
 

@@ -28,7 +28,7 @@ function* toMajority(simulation: Simulation): Script {
   yield* bootstrap(simulation);
   yield simulation.scene(
     "Is a majority enough?",
-    "These are steps (a) to (e) of Figure 8 in the Raft paper. Node A is about to receive x=1. Once a majority stores x=1, can the leader return OK? Not always.",
+    "The letters in this lesson are those of Figure 8 in the Raft paper. Node A is about to receive x=1. Once a majority stores x=1, can the leader return OK? Not always.",
     "A",
   );
   simulation.loses = (message) => carries(message, 2) && message.to !== "B";
@@ -170,7 +170,7 @@ export const committedWithOwn: SimScenario = {
     }
     yield simulation.scene(
       "(e) Node E can no longer win.",
-      "Node E requested votes, but its log ends in term 3. The logs of nodes B and C end in term 4, so both refused. Every majority includes node A, B or C.",
+      "Node E asked for pre-votes, but its log ends in term 3. The logs of nodes B and C end in term 4, so both refused. Every majority includes node A, B or C.",
       "E#2 B#3 C#3",
       { lastsMs: 10 },
     );

@@ -47,6 +47,7 @@ export function writeLink({ scenario, seed, nodes, choices, atMs, state }: SimMo
 }
 
 function writeChoice(choice: UserChoice): string {
+  if (choice.type === "take-over") return `${choice.atMs}:${choice.type}`;
   const target =
     "packet" in choice ? choice.packet : "groups" in choice ? choice.groups.join("-") : choice.node;
   const command = choice.type === "send" ? [escaped(choice.command)] : [];
@@ -110,6 +111,8 @@ function readChoice(text: string): UserChoice | null {
   const atMs = wholeIn(time, MAX_RUN_MS);
   if (atMs === null) return null;
   switch (type) {
+    case "take-over":
+      return { atMs, type };
     case "stop":
     case "start":
     case "cut":

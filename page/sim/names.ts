@@ -17,7 +17,7 @@ export function wordOf({ message, isReceipt }: Packet): string | null {
     case "RequestVote":
       return message.preVote ? "pre-vote?" : "vote?";
     case "RequestVoteResponse":
-      return message.voteGranted ? "yes" : "no";
+      return `${message.preVote ? "pre-vote: " : ""}${message.voteGranted ? "yes" : "no"}`;
     case "AppendEntries": {
       const [entry, ...more] = message.entries;
       if (entry === undefined) return null;
@@ -49,11 +49,11 @@ const MEANINGS: Readonly<Record<string, string>> = {
   prevLogIndex: "the entry before the new ones",
   prevLogTerm: "the expected term of that entry",
   entries: "",
-  leaderCommit: "the leader's commit index",
-  success: "the logs match at prevLogIndex",
+  leaderCommit: "how far the follower may commit, which can be below the leader's commit index",
+  success: "true only if the logs match at prevLogIndex",
   matchIndex: "the last matching entry",
   conflictIndex: "where the logs might match",
-  conflictTerm: "the follower's term at the conflict",
+  conflictTerm: "the term of the follower's entry there",
 };
 
 /** Returns the fields to show for a message: those of the Raft paper, and the conflict hints that speed up catching up. */

@@ -143,11 +143,13 @@ export class Player {
   choosePacket(number: number | null): void {
     this.pause();
     this.#chosenPacket = number;
+    this.chosenNode = null;
   }
 
   /** Selects the node whose state is shown. Choosing the selected node deselects it. */
   chooseNode(id: string | null): void {
     this.chosenNode = id === this.chosenNode ? null : id;
+    this.#chosenPacket = null;
   }
 
   pause(): void {
@@ -173,10 +175,10 @@ export class Player {
     this.notice = "A simulation ends after ten minutes of simulated time. Go back or press Reset.";
   }
 
-  /** Advances to the next message arrival or timer. */
+  /** Advances to the next message arrival or timer, but not beyond a lesson's last scene. */
   step(): void {
     this.pause();
-    if (this.simulation.nextMs > MAX_RUN_MS) return;
+    if (this.isAtLastScene || this.simulation.nextMs > MAX_RUN_MS) return;
     this.simulation.runTo(this.simulation.nextMs);
     this.lastMs = Math.max(this.lastMs, this.simulation.now);
   }
@@ -218,6 +220,7 @@ export class Player {
       return;
     }
     const { isPlaying } = this;
+    this.hasTakenOver ||= action.type === "take-over";
     this.#moment = { ...this.#moment, choices };
     this.lastMs = now;
     this.notice = null;

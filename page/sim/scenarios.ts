@@ -77,6 +77,7 @@ const figure7: SimScenario = {
           : { ...entry, kind: "command", data: `${key}=${digit}` };
       });
     }
+    simulation.chronicle.nameOf = ({ index }) => `#${index}`;
     simulation.holdsTimeouts = true;
     simulation.startAll();
     yield simulation.scene(
@@ -92,15 +93,15 @@ const figure7: SimScenario = {
       { lastsMs: 10 },
     );
     yield* elect(simulation, "A");
-    const voters = simulation.chronicle.votersOf("A");
+    const voters = simulation.nodes.filter(({ hardState }) => hardState.votedFor === "A").map(({ id }) => id);
     yield simulation.scene(
       "Node A wins term 8.",
-      `Nodes D and E refused because their logs are ahead, but the votes from ${nodesNamed(["A", ...voters].sort())} make ${voters.length + 1} of 7.`,
+      `Nodes D and E refused because their logs are ahead, but ${nodesNamed(voters)} voted for node A. It won as soon as it had four of these votes, a majority.`,
       "A votes",
       { lastsMs: 10 },
     );
     yield simulation.scene(
-      "The leader finds where the logs agree.",
+      "The leader looks for a match.",
       "Each AppendEntries identifies the preceding entry. A follower without that entry rejects the request, and the leader lowers its nextIndex. Watch the triangles in the logs.",
       "indexes messages",
       { lastsMs: 10 },
@@ -108,7 +109,7 @@ const figure7: SimScenario = {
     yield* settle(simulation);
     yield simulation.scene(
       "All logs match the leader's.",
-      "Each follower dropped its conflicting entries and copied the leader's. The leader appended its no-op and removed nothing.",
+      "Each follower dropped its conflicting entries and copied the leader's. The leader appended its no-op, #11, and removed nothing.",
       "#11",
     );
   },

@@ -18,7 +18,9 @@ export type UserAction =
   | { readonly type: "partition"; readonly groups: readonly string[] }
   /** Sends a command to `node`, or to the current leader if `node` is empty. */
   | { readonly type: "send"; readonly node: string; readonly command: string }
-  | { readonly type: "delay" | "drop" | "repeat"; readonly packet: number };
+  | { readonly type: "delay" | "drop" | "repeat"; readonly packet: number }
+  /** Only ends a lesson's script, as every other action does too. */
+  | { readonly type: "take-over" };
 
 /** A lesson's script. It waits by yielding a number of milliseconds or a condition. */
 export type Script = Generator<number | (() => boolean), void>;
@@ -195,6 +197,8 @@ export class Simulation {
       if (stopsAtScene && this.scenes.length > scenes) return;
     }
     this.now = Math.max(this.now, ms);
+    // A client also times out while nothing else happens.
+    this.clients.answer((id) => this.node(id), this.now);
   }
 
   #hasTimer({ raft }: SimNode): boolean {
@@ -243,6 +247,7 @@ export class Simulation {
   #cutScript(): void {
     if (this.#script === null) return;
     this.isScriptCut = true;
+    this.clients.all = this.clients.all.filter(({ state }) => state !== "sending");
     this.#endScript();
   }
 
@@ -255,6 +260,7 @@ export class Simulation {
 
   /** Applies a user's action. Does nothing if the action makes no sense at this moment. */
   act(action: UserAction): void {
+    if (action.type === "take-over") return;
     if ("packet" in action) {
       const packet = this.network.packets.find(({ number }) => number === action.packet);
       if (packet === undefined) return;

@@ -45,6 +45,7 @@ export function CommandForm({
         <input
           id="command"
           required
+          pattern=".*\S.*"
           maxLength={maxLength}
           placeholder="e.g. SET x=5"
           autocomplete="off"

@@ -160,12 +160,12 @@ test.each(RELEASED_LINKS)(
 test("by default, the simulator plays one election step by step, and rests at its end", () => {
   const player = new Player("", 5);
   const shownMs = new Map<string, number>();
-  for (let ms = 0; ms < 8000 && player.isPlaying; ms += 20) {
+  for (let ms = 0; ms < 15_000 && player.isPlaying; ms += 20) {
     shownMs.set(player.scene!.title, 20 + (shownMs.get(player.scene!.title) ?? 0));
     player.play(20);
   }
   expect([...shownMs.keys()].join(" ")).toMatch(/^Every node starts.* requests votes.* vote for node A\.$/);
-  expect(Math.min(...shownMs.values())).toBeGreaterThan(1000);
+  expect(Math.min(...shownMs.values())).toBeGreaterThan(4000);
   expect([player.scene?.title, player.isPlaying]).toEqual(["Node A leads, elected by a majority.", false]);
 });
 
@@ -219,7 +219,7 @@ test("in a simulated partition only the majority side commits, and its log overw
   player.choose({ type: "partition", groups: [] });
   player.goTo(9000);
   const { nodes, clients } = player.simulation;
-  expect(clients.all.map(({ state }) => state)).toEqual(["waiting", "ok"]);
+  expect(clients.all.map(({ state }) => state)).toEqual(["timed-out", "ok"]);
   for (const { entries } of nodes) expect(entries.flatMap(({ data }) => data ?? [])).toEqual(["SET x=2"]);
 });
 
@@ -238,9 +238,39 @@ test("a client whose node has crashed gets no OK, although another node commits 
   const { id } = player.simulation.leader!;
   player.choose({ type: "send", node: id, command: "SET x=5" });
   player.choose({ type: "stop", node: id });
-  player.goTo(6000);
+  player.goTo(5999);
   expect(player.simulation.leader).toMatchObject({ commitIndex: 3 });
   expect(player.simulation.clients.reply).toContain("waiting for an OK");
+});
+
+test("a waiting client times out, even if all nodes are down", () => {
+  const player = led();
+  player.choose({ type: "send", node: "", command: "SET x=5" });
+  for (const node of "ABC") player.choose({ type: "stop", node });
+  player.goTo(6000);
+  expect(player.simulation.clients.reply).toMatch(/timed out.*does not know whether SET x=5 took effect/);
+});
+
+test.each(SCENARIOS)(
+  "taking over the lesson $name ends its script, also in the link",
+  { tags: "long" },
+  ({ name }) => {
+    const player = new Player(`scenario=${name}`, 1);
+    const faultsOf = ({ simulation }: Player) =>
+      simulation.nodes.map(({ raft, isCutOff, group }) => [raft === null, isCutOff, group]);
+    const before = faultsOf(player);
+    player.choose({ type: "take-over" });
+    player.goTo(5000);
+    const opened = new Player(player.link, 0);
+    expect([opened.notice, opened.simulation.scenes.length, faultsOf(opened)]).toEqual([null, 1, before]);
+    expect(opened.simulation.clients.all.filter(({ state }) => state === "sending")).toEqual([]);
+  },
+);
+
+test("Step stops at a lesson's last scene", () => {
+  const player = new Player("scenario=write", 1);
+  for (let steps = 0; steps < 100; steps++) player.step();
+  expect([player.isAtLastScene, player.simulation.now]).toEqual([true, player.scene?.atMs]);
 });
 
 test("a state has the digest that it had in release 0.9, so that its links open without a warning", () => {

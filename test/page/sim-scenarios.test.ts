@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { packetName } from "../../page/sim/names.ts";
+import { Player } from "../../page/sim/player.ts";
 import { SCENARIOS } from "../../page/sim/scenarios.ts";
 import { termClass } from "../../page/views/term-class.ts";
 import { scenesOf as playersOf, statesOf } from "./sim-support.ts";
@@ -177,21 +178,22 @@ test("the Figure 7 lesson starts with the logs from the Raft paper, and ends wit
     "1114444",
     "11122233333",
   ]);
-  expect(
-    elected!.told
-      .match(/^\w(?= rejects node A for term 8)/gm)
-      ?.sort()
-      .join(""),
-  ).toBe("DDEE");
+  for (const id of "DE")
+    for (const what of ["the pre-vote of node A", "node A"])
+      expect(elected!.told).toContain(`${id} rejects ${what} for term 8`);
+  expect(elected!.told.match(/ rejects /g)).toHaveLength(4);
   expect(end!.states).toBe(`L${Array(7).fill("8:11144556668/11").join(" F")}`);
   expect(end!.lostWrite).toBeNull();
   expect([elected!.votes, elected!.said]).toEqual([
     "AAA--AA",
-    expect.stringMatching(/from nodes A, [BCFG], [BCFG] and [BCFG] make 4 of 7/),
+    expect.stringMatching(/nodes A, B, C, F and G voted for node A/),
   ]);
   expect(searching!.progress).toEqual(Array(6).fill("0 11"));
   // The commit index moves from 3 to 11.
   expect(end!.told).toContain("A commits 8 entries.");
+  // The cells of this lesson show indexes and terms, but no commands.
+  expect(end!.told).toContain("E drops #11 and #12");
+  expect(end!.told).not.toContain("=");
   expect(new Set([1, 2, 3, 4, 5, 6, 7, 8].map(termClass)).size).toBe(8);
 });
 
@@ -216,6 +218,7 @@ test.each([
       `-4:224/${commit} F5:235/3 F5:235/3 F5:235/3 L5:235/3`,
     ]);
     expect(scenes.map(({ said }) => /^\((\w)\)/.exec(said)?.[1] ?? "-").join("")).toBe("-abccddd");
+    expect(scenes[0]!.said).not.toContain("(e)");
     expect([2, 5].map((at) => scenes[at]!.votes)).toEqual(["A-EEE", "AEEEE"]);
     expect(scenes.at(-1)).toMatchObject({ reply: expect.stringMatching(reply), lostWrite });
   },
@@ -229,7 +232,7 @@ test("in the Figure 8 lesson, committing a current-term entry also commits the o
   });
   for (const id of "BC")
     expect(refused!.told).toContain(
-      `${id} rejects node E for term 5: the candidate's log ends in term 3, and the voter's ends in term 4`,
+      `${id} rejects the pre-vote of node E for term 5: the candidate's log ends in term 3, and the voter's ends in term 4`,
     );
   expect(end!.states).toBe("-4:224/3 L5:2245/4 F5:2245/4 F5:2245/4 F5:2245/4");
 });
@@ -247,7 +250,17 @@ test("with pre-vote a node that was cut off causes no election", () => {
   expect(cut!.told.match(/C times out/g)).toHaveLength(2);
   expect(end!.states).toBe("L1:1/1 F1:1/1 F1:1/1");
   for (const id of "AB")
-    expect(end!.told).toContain(`${id} rejects node C for term 2: it still has an active leader`);
+    expect(end!.told).toContain(
+      `${id} rejects the pre-vote of node C for term 2: it still has an active leader`,
+    );
+});
+
+test("the response to a pre-vote is not labeled like a vote", () => {
+  const player = new Player("scenario=pre-vote", 1);
+  const labels = new Set<string>();
+  for (; !player.isAtLastScene; player.step())
+    for (const packet of player.simulation.network.packets) labels.add(packetName(packet));
+  expect(labels).toContain("A to C: pre-vote: no");
 });
 
 test("the member replacement lesson changes the membership one node at a time", () => {

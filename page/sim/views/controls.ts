@@ -6,6 +6,11 @@ export interface Controls {
   readonly change: (action: () => void) => void;
 }
 
+/** A ref that scrolls an element into view when it appears. */
+export function reveal(element: HTMLElement | null): void {
+  element?.scrollIntoView({ block: "nearest" });
+}
+
 export function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(3)} s`;
 }

@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import { entryName } from "../names.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Controls } from "./controls.ts";
+import { reveal } from "./controls.ts";
 import type { ExplainedField } from "./field-table.tsx";
 import { FieldTable } from "./field-table.tsx";
 
@@ -10,7 +11,7 @@ export function NodeState({ player, change }: Controls): VNode | null {
   const node = player.simulation.nodes.find(({ id }) => id === player.chosenNode);
   if (node === undefined) return null;
   return (
-    <section class="inspector node-state panel" aria-labelledby="node-state">
+    <section class="inspector node-state panel" aria-labelledby="node-state" key={node.id} ref={reveal}>
       <div class="choices">
         <h2 id="node-state">State of {node.id}, as in Figure 2</h2>
         <button type="button" class="small" onClick={() => change(() => player.chooseNode(null))}>

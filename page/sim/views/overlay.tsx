@@ -7,7 +7,7 @@ import { CLIENT_LATENCY_MS } from "../clients.ts";
 import type { Player } from "../player.ts";
 import { Arrowhead, FoldedLetter } from "./packets.tsx";
 
-/** The parts of the cluster picture that only the simulator shows: partition walls, votes and clients. */
+/** The parts of the cluster picture that only the simulator shows: votes and clients. */
 
 interface OverlayProps {
   readonly player: Player;
@@ -20,20 +20,8 @@ const CLIENT_STATES = {
   waiting: "is waiting",
   ok: "got OK",
   refused: "is refused",
+  "timed-out": "timed out",
 } as const;
-
-/** Draws a partition: a wall from the centre outwards between any two neighbours that are in different groups. */
-export function Walls({ player, geometry: { placeOf, middle } }: OverlayProps): VNode {
-  const { nodes } = player.simulation;
-  const walls = nodes.flatMap((node, at) => {
-    const next = nodes[(at + 1) % nodes.length]!;
-    if (node.group === next.group) return [];
-    const [one, other] = [placeOf(node.id), placeOf(next.id)];
-    const outwards = (a: number, b: number, from: number) => from + 0.9 * ((a + b) / 2 - from);
-    return `M${middle.x} ${middle.y}L${outwards(one.x, other.x, middle.x)} ${outwards(one.y, other.y, middle.y)}`;
-  });
-  return <path class="wall" d={walls.join("")} />;
-}
 
 /** The space that the votes and the clients take. */
 export function overlayBoxes(props: OverlayProps): Box[] {
@@ -59,8 +47,7 @@ function ballotsOf({ player, geometry }: OverlayProps): { id: string; word: stri
     // Put the vote on the side that faces the centre. For the top node use the left side, because its caption is on the right.
     const side = x < geometry.middle.x - 1 ? 1 : -1;
     const count = `${simulation.chronicle.votersOf(id).length + 1} of ${nodes.length}`;
-    const word =
-      votedFor !== id ? `votes ${votedFor}` : id === leader?.id ? `won ${count}` : `${count} votes`;
+    const word = votedFor !== id ? `votes ${votedFor}` : id === leader?.id ? "elected" : `${count} votes`;
     const width = 6.4 * word.length + 10;
     return { id, word, box: { x: x + side * (RADIUS + 7 + width / 2), y, width, height: 18 } };
   });

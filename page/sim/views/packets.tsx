@@ -5,11 +5,12 @@ import { LetterBox, letterWidth } from "../../views/picture.tsx";
 import { fieldsOf, packetName, wordOf } from "../names.ts";
 import { partOf } from "../network.ts";
 import type { Controls } from "./controls.ts";
-import { seconds } from "./controls.ts";
+import { reveal, seconds } from "./controls.ts";
 import { FieldTable } from "./field-table.tsx";
 import { LabelRoom } from "./label-room.ts";
+import { partAtWall } from "./walls.tsx";
 
-/** The fraction of its path that a message travels before it is shown as lost. */
+/** The fraction of its path that a message travels before it is shown as lost, unless a wall stops it. */
 const LOST_AT = 0.5;
 /** While the picture stands still, a label may move along its path by these fractions to find room. */
 const SHIFTS = Array.from({ length: 15 }, (_, at) => 0.05 * at).flatMap((shift) => [shift, -shift]);
@@ -26,15 +27,19 @@ interface PacketsProps extends Controls {
  * Draws the messages in flight. A message shows its label only where the label covers nothing. The user selects a message
  * here with a pointer, or in the inspector with the keyboard.
  */
-export function Packets({ player, change, wayOf, geometry: { placeOf }, taken }: PacketsProps): VNode {
+export function Packets({ player, change, wayOf, geometry, taken }: PacketsProps): VNode {
+  const { simulation } = player;
+  const { placeOf } = geometry;
   const isStill = player.isPlaying && document.documentElement.classList.contains("still");
   const shifts = player.isPlaying && !isStill ? [0] : SHIFTS;
   const room = new LabelRoom(taken);
-  const drawn = player.simulation.network.packets.map((packet) => {
+  const drawn = simulation.network.packets.map((packet) => {
     const word = wordOf(packet);
-    const way = wayOf(packet.message.from, packet.message.to);
-    const end = packet.isLost ? LOST_AT : 1;
-    const part = (isStill ? 0.5 : partOf(packet, player.drawnMs)) * end;
+    const { from, to } = packet.message;
+    const way = wayOf(from, to);
+    const isWalled = simulation.node(from).group !== simulation.node(to).group;
+    const end = isWalled ? partAtWall(simulation, geometry, from, way) : packet.isLost ? LOST_AT : 1;
+    const part = Math.min(end, (isStill ? 0.5 : partOf(packet, player.drawnMs)) * end);
     const parts = shifts.map((shift) => part + shift).filter((one) => one >= 0 && one <= end);
     const places = parts.map(way);
     const place = word === null ? undefined : room.take(word, places);
@@ -55,6 +60,8 @@ export function Packets({ player, change, wayOf, geometry: { placeOf }, taken }:
             data-chosen={packet === player.chosenPacket}
             transform={`translate(${place.x} ${place.y})`}
             onPointerDown={() => change(() => player.choosePacket(number))}
+            // The tap must not also click a button of the panel that has just opened under the finger.
+            onTouchEnd={(event) => event.preventDefault()}
           >
             <circle class="target" r={label === null ? 14 : 0} />
             <Arrowhead from={placeOf(message.from)} to={placeOf(message.to)} word={label} />
@@ -119,14 +126,25 @@ export function PacketInspector({ player, change }: Controls): VNode {
     if (type === "drop") heading.current?.focus();
     change(() => player.choose({ type, packet: chosen!.number }));
   };
+  const close = () => {
+    heading.current?.focus();
+    change(() => player.choosePacket(null));
+  };
   return (
     <section
       class={chosen && !isPlaying ? "inspector panel open" : "inspector panel"}
       aria-labelledby="messages"
     >
-      <h2 id="messages" tabIndex={-1} ref={heading}>
-        Messages on their way
-      </h2>
+      <div class="choices">
+        <h2 id="messages" tabIndex={-1} ref={heading}>
+          Messages on their way
+        </h2>
+        {chosen && !isPlaying && (
+          <button type="button" class="small" onClick={close}>
+            Close
+          </button>
+        )}
+      </div>
       {isPlaying || packets.length === 0 ? (
         <p class="note">
           {isPlaying
@@ -149,19 +167,21 @@ export function PacketInspector({ player, change }: Controls): VNode {
         </p>
       )}
       {chosen && !isPlaying && (
-        <div class="editor">
-          <b>{chosen.message.type}</b>{" "}
-          <span class="note">
-            {chosen.isLost ? "will not arrive" : `arrives at ${seconds(chosen.arrivesMs)}`}
-          </span>
-          <FieldTable fields={fieldsOf(chosen.message)} />
+        <div class="editor" key={chosen.number} ref={reveal}>
           <p class="choices">
-            {(["delay", "drop", "repeat"] as const).map((type) => (
-              <button key={type} type="button" class="small" onClick={() => tamper(type)}>
-                {TAMPERINGS[type]}
-              </button>
-            ))}
+            <b>{chosen.message.type}</b>{" "}
+            <span class="note">
+              {chosen.isLost ? "will not arrive" : `arrives at ${seconds(chosen.arrivesMs)}`}
+            </span>
+            <span class="choices">
+              {(["delay", "drop", "repeat"] as const).map((type) => (
+                <button key={type} type="button" class="small" onClick={() => tamper(type)}>
+                  {TAMPERINGS[type]}
+                </button>
+              ))}
+            </span>
           </p>
+          <FieldTable fields={fieldsOf(chosen.message)} />
         </div>
       )}
     </section>

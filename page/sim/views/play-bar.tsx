@@ -6,12 +6,18 @@ import { randomSeed, seconds } from "./controls.ts";
 
 const SLOWDOWNS = [100, 30, 10, 3, 1];
 
+/** Tells the style sheet the bar's height, which depends on how its controls wrap. Panels open above the bar. */
+function trackHeight(bar: HTMLElement | null): void {
+  const publish = () => document.body.style.setProperty("--bar", `${bar!.offsetHeight}px`);
+  if (bar) new ResizeObserver(publish).observe(bar);
+}
+
 /** The only controls of time. In a lesson, Play runs to the next scene, and Back returns to the previous one. */
 export function PlayBar({ player, change }: Controls): VNode {
   const { isPlaying, simulation, scenario, scene, isAtLastScene, nextLesson } = player;
   const [copy, setCopy] = useState<{ readonly atMs: number; readonly text: string } | null>(null);
-  const button = (name: string, action: () => void, kind = "small") => (
-    <button type="button" class={kind} onClick={() => change(action)}>
+  const button = (name: string, action: () => void, kind = "small", isDisabled = false) => (
+    <button type="button" class={kind} aria-disabled={isDisabled} onClick={() => change(action)}>
       {name}
     </button>
   );
@@ -26,12 +32,12 @@ export function PlayBar({ player, change }: Controls): VNode {
     setCopy({ atMs: simulation.now, text: isCopied ? "Copied." : "Copy the link from the address bar." });
   };
   return (
-    <fieldset class="play-bar" aria-label="Time">
+    <fieldset class="play-bar" aria-label="Time" ref={trackHeight}>
       {isAtLastScene && !isPlaying
         ? button(nextLesson ? "Next lesson" : "Free play", () => player.goOn(), "main")
         : button(isPlaying ? "Pause" : "Play", () => player.togglePlay(), "main")}
       {button("Back", () => (scene ? player.backToScene() : player.back()))}
-      {button("Step", () => player.step())}
+      {button("Step", () => player.step(), "small", isAtLastScene)}
       <label>
         Speed{" "}
         <select
@@ -58,7 +64,7 @@ export function PlayBar({ player, change }: Controls): VNode {
       />
       <time>{seconds(simulation.now)}</time>
       {scene
-        ? button("Take over", () => Object.assign(player, { hasTakenOver: true }))
+        ? button("Take over", () => player.choose({ type: "take-over" }))
         : button("Reset", () => player.load(beginning(scenario, randomSeed(), simulation.nodes.length)))}
       {button("Copy link", () => void copyLink())}
       <span class="note" role="status">

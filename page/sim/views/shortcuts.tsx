@@ -8,7 +8,7 @@ const KEYS = [
   ["→", "Next scene (next step in free play)"],
   ["←", "Previous scene (previous step in free play)"],
   ["?", "Show this list"],
-  ["Esc", "Close this list or a node's state"],
+  ["Esc", "Close this list, a node's state or a message"],
 ];
 
 const ACTIONS: Readonly<Record<string, (player: Player) => void>> = {

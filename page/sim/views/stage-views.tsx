@@ -11,10 +11,11 @@ import type { Player } from "../player.ts";
 import { headlineOf, shownNodes } from "../shown-simulation.ts";
 import type { Scene, UserAction } from "../simulation.ts";
 import type { Controls } from "./controls.ts";
-import { Ballots, Clients, overlayBoxes, Walls } from "./overlay.tsx";
+import { Ballots, Clients, overlayBoxes } from "./overlay.tsx";
 import { PacketLegend, Packets } from "./packets.tsx";
 import { PartitionForm } from "./partition-form.tsx";
 import { ScenarioNotes, SceneCard } from "./scenario-views.tsx";
+import { ringOf, Walls } from "./walls.tsx";
 
 /** From this many nodes on, logs are drawn with narrow cells, as Figure 7 needs. */
 const DENSE_FROM = 7;
@@ -96,7 +97,7 @@ export function FreeStage({ story, notes, ...controls }: StageProps): VNode {
             receivers={nodes}
             reply={simulation.clients.reply ?? "Enter any text to append it to the log."}
             maxLength={MAX_COMMAND}
-            onSend={(text, node) => choose({ type: "send", node, command: text.trim() || text })}
+            onSend={(text, node) => choose({ type: "send", node, command: text.trim() })}
           >
             <PartitionForm {...controls} />
           </CommandForm>
@@ -133,9 +134,10 @@ function nodesOf({ simulation, drawnMs, scenario, scene }: Player, showsAll: boo
 
 function SimPicture({ nodes, showsAll, ...controls }: StageParts & { readonly showsAll: boolean }): VNode {
   const { player, change } = controls;
+  const ring = ringOf(player.simulation).map((id) => nodes.find((node) => node.id === id)!);
   return (
     <Picture
-      nodes={showsAll ? nodes : nodes.map((node) => ({ ...node, progress: undefined }))}
+      nodes={showsAll ? ring : ring.map((node) => ({ ...node, progress: undefined }))}
       legend={<PacketLegend />}
       marks={player.marks}
       onChoose={(id) => change(() => player.chooseNode(id))}
@@ -143,7 +145,7 @@ function SimPicture({ nodes, showsAll, ...controls }: StageParts & { readonly sh
     >
       {(wayOf, geometry) => (
         <>
-          <Walls player={player} geometry={geometry} />
+          <Walls simulation={player.simulation} geometry={geometry} />
           <Clients player={player} geometry={geometry} />
           <Packets
             {...controls}

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { BrowserContextOptions } from "playwright-core";
 import { describe, expect } from "vitest";
+import { packetName } from "../../../page/sim/names.ts";
 import { Player } from "../../../page/sim/player.ts";
 import { SCENARIOS } from "../../../page/sim/scenarios.ts";
 import { played, scenesOf } from "../../page/sim-support.ts";
@@ -20,6 +21,50 @@ async function openFile(sandbox: Sandbox, link: string, options: BrowserContextO
 }
 
 const stateOf = ({ page }: ClusterPage) => page.locator("main[data-state]").getAttribute("data-state");
+
+/** Opens the player's moment in the page. */
+async function show({ page }: ClusterPage, { link, simulation }: Player): Promise<void> {
+  await page.evaluate(`location.hash = ${JSON.stringify(link)}`);
+  await page.waitForSelector(`main[data-state="${simulation.digest}"]`);
+}
+
+/** Free play with an elected leader. */
+function led(nodes: number): Player {
+  const player = new Player(`seed=1&nodes=${nodes}`, 0);
+  player.goTo(3000);
+  return player;
+}
+
+/** The texts of those elements that are clipped, covered or outside the window, without scrolling. */
+function obscured({ page }: ClusterPage, selector: string): Promise<string[]> {
+  return page.evaluate(`{
+    const all = [...document.querySelectorAll(${JSON.stringify(selector)})];
+    if (all.length === 0) throw new Error("there is no such element");
+    all.filter((one) => {
+      const { x, width, top, bottom } = one.getBoundingClientRect();
+      return [top + 2, bottom - 2].some((y) => !one.contains(document.elementFromPoint(x + width / 2, y)));
+    }).map((one) => one.innerText);
+  }`);
+}
+
+/** For each node, and for each message, on which side of the partition's wall it is drawn: 1 or -1, or 0 on the wall. */
+function sides({
+  page,
+}: ClusterPage): Promise<{ walls: number; nodes: Record<string, number>; packets: number[] }> {
+  return page.evaluate(`{
+    const path = document.querySelector("svg > .wall").getAttribute("d");
+    const [ax, ay, bx, by] = path.match(/[\\d.]+/g).map(Number);
+    const sideOf = (one) => {
+      const { e, f } = one.transform.baseVal[0].matrix;
+      return Math.sign(Math.round(((e - ax) * (by - ay) - (f - ay) * (bx - ax)) / 100)) || 0;
+    };
+    ({
+      walls: path.match(/M/g).length,
+      nodes: Object.fromEntries([...document.querySelectorAll(".disc")].map((one) => [one.querySelector(".id").textContent, sideOf(one)])),
+      packets: [...document.querySelectorAll(".packet")].map(sideOf),
+    });
+  }`);
+}
 
 /** The pairs of things in the picture that cover each other: labels of messages, votes, clients, nodes and their captions. */
 function overlaps({ page }: ClusterPage): Promise<string[]> {
@@ -106,7 +151,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
       // In a lesson, Back goes to the previous scene.
       if (player.scene) await seen.press("Take over");
       await seen.press("Back");
-      expect(await stateOf(seen)).toBe(expected.at(-2));
+      expect(await stateOf(seen)).toBe(expected.findLast((state) => state !== expected.at(-1)));
       expect(seen.errors).toEqual([]);
     },
   );
@@ -152,10 +197,9 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
 
   test("no label in the simulator's picture covers a node or another label", async ({ sandbox }) => {
     const seen = await openFile(sandbox, "seed=1");
-    const check = async ({ link, simulation }: Player) => {
-      await seen.page.evaluate(`location.hash = ${JSON.stringify(link)}`);
-      await seen.page.waitForSelector(`main[data-state="${simulation.digest}"]`);
-      expect.soft(await overlaps(seen), link).toEqual([]);
+    const check = async (player: Player) => {
+      await show(seen, player);
+      expect.soft(await overlaps(seen), player.link).toEqual([]);
     };
     for (const { name } of SCENARIOS) for (const player of scenesOf(name)) await check(player);
     const player = new Player("seed=1&nodes=5", 0);
@@ -232,13 +276,9 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
       viewport: { width: 360, height: 700 },
     });
     const fits = async (what: string) => expect.soft(await seen.tooWide(), what).toEqual([]);
-    const open = async ({ link, simulation }: Player) => {
-      await seen.page.evaluate(`location.hash = ${JSON.stringify(link)}`);
-      await seen.page.waitForSelector(`main[data-state="${simulation.digest}"]`);
-    };
     for (const { name } of SCENARIOS) {
       for (const player of scenesOf(name)) {
-        await open(player);
+        await show(seen, player);
         await fits(player.scene!.title);
       }
       for (const button of ["State of B", "Take over"]) {
@@ -248,7 +288,7 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     }
     const player = new Player("seed=1&nodes=5", 0);
     player.goTo(3000);
-    await open(player);
+    await show(seen, player);
     await seen.send("W".repeat(40));
     await seen.region("Messages on their way").getByRole("button", { name: "WW" }).first().click();
     for (let step = 0; step < 12; step++) {
@@ -342,5 +382,89 @@ describe.skipIf(CHROMIUM === null)("the simulator", () => {
     await tabTo(seen, /^Scenario/);
     await keyboard.press("ArrowDown");
     await seen.shows("Follower", "Node E");
+  });
+
+  test("after Take over, the lesson's script crashes no node", async ({ sandbox }) => {
+    const seen = await openFile(sandbox, "scenario=leader-crash");
+    await seen.press("Take over");
+    await seen.page.getByLabel("Speed").selectOption("real");
+    await seen.press("Play");
+    await seen.page.locator(".play-bar time", { hasText: /^[1-9]/ }).waitFor();
+    expect(await seen.region("What happened").innerText()).not.toContain("crashes");
+    await seen.shows("Leader", "Node A");
+  });
+
+  test("a partition is drawn as two sides, and no message passes its wall", async ({ sandbox }) => {
+    const seen = await openFile(sandbox, "seed=1");
+    for (const side of ["BD", ..."ABCDE"]) {
+      const player = led(5);
+      const others = [..."ABCDE"].filter((id) => !side.includes(id));
+      player.choose({ type: "partition", groups: [others.join(""), side] });
+      // Only this node has messages in flight, and they have almost arrived.
+      const node = side[0]!;
+      for (const other of "ABCDE".replace(node, "")) player.choose({ type: "stop", node: other });
+      player.goTo(5000);
+      while (player.simulation.network.packets.length === 0) player.step();
+      player.goTo(player.simulation.nextMs - 1);
+      await show(seen, player);
+      const { walls, nodes, packets } = await sides(seen);
+      expect(walls).toBe(1);
+      expect([..."ABCDE"].filter((id) => nodes[id] === nodes[node]).join("")).toBe(side);
+      expect([packets.length > 0, packets.includes(-nodes[node]!)], side).toEqual([true, false]);
+    }
+  });
+
+  test("a capped leaderCommit is not called the leader's commit index", async ({ sandbox }) => {
+    const player = new Player("scenario=figure-7", 1);
+    const capped = () =>
+      player.simulation.network.packets.find(
+        ({ message }) =>
+          message.type === "AppendEntries" && message.leaderCommit < player.simulation.leader!.commitIndex,
+      );
+    while (!capped() && !player.isAtLastScene) player.step();
+    const seen = await openFile(sandbox, player.link);
+    await seen.page
+      .getByRole("button", { name: packetName(capped()!) })
+      .last()
+      .click();
+    expect(await seen.page.getByRole("row", { name: "leaderCommit" }).innerText()).toContain(
+      "can be below the leader's commit index",
+    );
+  });
+
+  test("a crashed node refuses a client, and a blank command is not sent", async ({ sandbox }) => {
+    const seen = await openFile(sandbox, led(3).link);
+    await seen.press("Crash B");
+    await seen.page.getByLabel("Receiver").selectOption("to B");
+    await seen.send("SET x=5");
+    expect.soft(await seen.page.locator(".client").textContent()).toContain("is refused");
+    await seen.send("  ");
+    expect(await seen.page.innerText("#reply")).toContain("Type a command first");
+  });
+
+  test("at 1280 x 800, a message's buttons and the alarm of a lost write are in sight", async ({
+    sandbox,
+  }) => {
+    const player = led(5);
+    player.choose({ type: "send", node: "", command: "SET color=blue" });
+    const seen = await openFile(sandbox, player.link, { viewport: { width: 1280, height: 800 } });
+    await seen.page.locator(".disc .id").first().click();
+    await seen.page.locator(".packet").last().dispatchEvent("pointerdown");
+    expect.soft(await obscured(seen, ".editor button")).toEqual([]);
+    await show(seen, [...scenesOf("figure-8-without-rule")].at(-1)!);
+    expect.soft(await obscured(seen, ".alarm")).toEqual([]);
+  });
+
+  test("on a phone, a tapped node's state opens above the play bar, and logs are legible", async ({
+    sandbox,
+  }) => {
+    const seen = await openFile(sandbox, "seed=1", { viewport: { width: 360, height: 700 }, hasTouch: true });
+    for (const player of [led(3), ...["write", "figure-7"].map((name) => [...scenesOf(name)].at(-1)!)]) {
+      await show(seen, player);
+      await seen.page.locator(".disc .id").first().tap();
+      expect.soft(await obscured(seen, ".node-state, .play-bar button"), player.link).toEqual([]);
+      const sizes = `[...document.querySelectorAll(".log :is(code, small)")].filter((one) => one.checkVisibility()).map((one) => parseFloat(getComputedStyle(one).fontSize))`;
+      expect.soft(await seen.page.evaluate(`Math.min(...${sizes})`), player.link).toBeGreaterThanOrEqual(11);
+    }
   });
 });
