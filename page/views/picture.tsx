@@ -33,6 +33,8 @@ const WIDTH = 440;
 export const RADIUS = 24;
 /** Extra space in the simulator's picture, which has clients above the ring of nodes, and a third line in each label. */
 const SIMULATED = { above: 28, below: 14, taller: 30 };
+/** A longer id does not fit in a disc, and gets the third line of the label. */
+const DISC_CHARACTERS = 4;
 const WALL_RADIUS = RADIUS + 12;
 /** Each message is offset to the right of its path by this distance, so that messages in opposite directions do not overlap. */
 const LANE = 8;
@@ -62,7 +64,8 @@ export function Picture({
   onChoose,
   children,
 }: PictureProps): VNode {
-  const { above, below, taller } = isSimulated ? SIMULATED : { above: 0, below: 0, taller: 0 };
+  const live = { above: 0, below: nodes.some(({ id }) => id.length > DISC_CHARACTERS) ? 14 : 0, taller: 0 };
+  const { above, below, taller } = isSimulated ? SIMULATED : live;
   const height =
     taller + (nodes.length < 3 ? 120 : nodes.length <= 5 ? 236 : 50 + 38 * nodes.length + taller);
   const places = placesOf(nodes, height);
@@ -217,7 +220,7 @@ function Disc({
   readonly onChoose: ((id: string) => void) | undefined;
 }): VNode {
   const { id, role, isLive, isCutOff, isAsleep, silence, progress } = node;
-  const name = id.length > 4 ? `${shortened(id, 12)}: ` : "";
+  const isLong = id.length > DISC_CHARACTERS;
   const degreesToOthers = (180 / Math.PI) * Math.atan2(0.45 * height - y, WIDTH / 2 - x);
   const [wallX, wallY] = [WALL_RADIUS * Math.cos(1), WALL_RADIUS * Math.sin(1)];
   return (
@@ -244,7 +247,7 @@ function Disc({
         />
       )}
       <text class="id" y={6}>
-        {name === "" ? id : `…${id.slice(-2)}`}
+        {isLong ? `…${id.slice(-2)}` : id}
       </text>
       {isAsleep && (
         <text class="asleep" x={-RADIUS - 8} y={-RADIUS + 6}>
@@ -252,8 +255,9 @@ function Disc({
         </text>
       )}
       <g class={isTop ? "beside" : "below"}>
-        <text class="role">{name + role}</text>
+        <text class="role">{role}</text>
         <text y={15}>{termText(node)}</text>
+        {isLong && <text y={30}>{shortened(id, 12)}</text>}
         {progress && (
           <text class="progress" y={28}>
             {progressText(node)}

@@ -171,10 +171,11 @@ describe.skipIf(CHROMIUM === null)("the page says only what it has seen", () => 
   test("a bar of the last minute shows a whole label or none", async () => {
     await seen.press(`Cut off ${follower}`);
     await lane(follower).getByText("cut off").first().waitFor({ state: "attached" });
-    await seen.page.context().setOffline(true);
+    await seen.press(`Crash ${follower}`);
+    await lane(follower).getByText("Down").first().waitFor({ state: "attached" });
     const cutLabels = `{
       const bars = [...document.querySelectorAll(".lane li")];
-      Array.from({ length: 60 }, (_, step) => 10 + 4 * step).flatMap((width) =>
+      Array.from({ length: 110 }, (_, step) => 10 + 2 * step).flatMap((width) =>
         bars.filter((bar) => {
           bar.style.width = width + "px";
           return bar.scrollWidth > bar.clientWidth;
