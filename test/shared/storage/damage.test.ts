@@ -39,7 +39,7 @@ function expectDamage(query: string, message: RegExp): void {
   const attempt = () => LogStore.open(storage, A);
   expect(attempt).toThrow(expect.objectContaining({ code: "storage-damaged" }));
   expect(attempt).toThrow(message);
-  expect(attempt).toThrow(/Nothing was changed\. Leave this node stopped.*docs\/disks\.md/);
+  expect(attempt).toThrow(/Nothing was changed\. Leave this node stopped.*docs\/operating\/disks\.md/);
   expect(dump(storage)).toEqual(before);
 }
 

@@ -43,7 +43,7 @@ test("a flipped bit on disk stops the node with a one-line error, and the corrup
     if (reply?.status === 200) expect(reply.text === value(at)).toBe(true);
   }
   const line =
-    /^raft-lite: Data directory \S+\/A: Stored data is damaged: table entries, idx=\d+: [^\n]* docs\/disks\.md [^\n]*\n$/;
+    /^raft-lite: Data directory \S+\/A: Stored data is damaged: table entries, idx=\d+: [^\n]* docs\/operating\/disks\.md [^\n]*\n$/;
   expect(await node.process.ended()).toEqual({ code: 1, signal: null });
   expect(node.process.stderr).toMatch(line);
 
