@@ -1,6 +1,7 @@
 import { render } from "preact";
 import { homeOf } from "./addresses.ts";
 import { drafts } from "./keys/drafts.ts";
+import { writes } from "./keys/writes.ts";
 import { Page } from "./views/page.tsx";
 import { Watcher } from "./watcher.ts";
 
@@ -14,7 +15,7 @@ const watcher = new Watcher(homeOf(location.href), () => {
 });
 addEventListener("hashchange", draw);
 addEventListener("beforeunload", (event) => {
-  if (drafts.size > 0) event.preventDefault();
+  if (drafts.size > 0 || [...writes].some(({ state }) => state === "pending")) event.preventDefault();
 });
 draw();
 

@@ -45,18 +45,18 @@ export function get<Body>(url: string, timeoutMs = READ_TIMEOUT_MS): Promise<Pag
   return ask(url, {}, timeoutMs);
 }
 
-/** Sends a POST request. An object `body` is serialised as JSON, and a string must already be JSON. */
-export function post<Body>(url: string, body: object | string = {}): Promise<PageResponse<Body>> {
+/** Sends a request with a body. An object `body` is serialised as JSON, and a string is sent as it is. */
+export function post<Body>(
+  url: string,
+  body: object | string = {},
+  method = "POST",
+): Promise<PageResponse<Body>> {
   const text = typeof body === "string" ? body : JSON.stringify(body);
   return ask(
     url,
-    { method: "POST", body: text },
+    { method, body: text },
     text.length > LARGE_BODY_LENGTH ? UPLOAD_TIMEOUT_MS : WRITE_TIMEOUT_MS,
   );
-}
-
-export function upload<Body>(url: string, body: string): Promise<PageResponse<Body>> {
-  return ask(url, { method: "PUT", body }, UPLOAD_TIMEOUT_MS);
 }
 
 export function sleep(ms: number): Promise<void> {

@@ -20,3 +20,13 @@ export function isWaiterKey(key: string): boolean {
 export function isQueueKey(key: string): boolean {
   return key.startsWith(LOCK_KEYS) && key.includes(QUEUE_KEYS);
 }
+
+/** Whether a key that a session holds stands for a lock or a registration, rather than for a waiter or a receipt. */
+export function isLockKey(key: string): boolean {
+  return !isQueueKey(key) && !key.startsWith(RECEIPT_KEYS);
+}
+
+/** Returns the same name for a lock's key and for its guard key. */
+export function lockNameOf(key: string): string {
+  return key.startsWith(LOCK_KEYS) ? key.slice(LOCK_KEYS.length) : key;
+}

@@ -3,6 +3,7 @@ import type { StoreReader } from "../../shared/http/context.ts";
 import { createHandler } from "../../shared/http/handler.ts";
 import type { HandlerOptions } from "../../shared/http/handler-options.ts";
 import { webHost } from "../../shared/http/host.ts";
+import { lockNameOf } from "../../shared/protocol/own-keys.ts";
 import { LEVEL_WITH_LOCKS } from "../../shared/raft/level.ts";
 import { fakeNode, STATUS } from "../shared/http/support.ts";
 import { Bench, put } from "../shared/store/support.ts";
@@ -114,6 +115,26 @@ test("locks and sessions are paginated, also when relayed from another member", 
   ] as const) {
     expect(await pages(path, { node: "B" })).toEqual([all.slice(0, 50), all.slice(50, 100), all.slice(100)]);
     expect(await ask(path)).toEqual([]);
-    expect(await ask(path, { after: "x" })).toMatchObject({ code: "bad-parameter" });
   }
+  expect(await ask("sessions", { after: "x" })).toMatchObject({ code: "bad-parameter" });
+});
+
+test("locks are listed once and sorted, whatever their order of arrival, and apart from registrations", async () => {
+  const bench = benchWith([]);
+  const names = numbered(120, (number) => `job/${number}`);
+  for (let at = 0; at < 120; at++) {
+    const name = names[(at * 77) % 120]!;
+    lockKeys(bench, [`.raft-lite/locks/${name}`, name]);
+  }
+  for (const name of ["web/2", "api/1"]) lockKeys(bench, [name], "registration");
+  const { ask, pages } = asker(bench.store);
+  const listed = (await pages("locks")).map((page) => page.map(lockNameOf));
+  expect(listed).toEqual([names.slice(0, 50), names.slice(50, 100), names.slice(100)]);
+  expect(await ask("locks", { registrations: "" })).toMatchObject([
+    { key: "api/1", value: "" },
+    { key: "web/2" },
+  ]);
+  const narrow = asker(bench.store, { token: `t ${SECRET} read:job/0011 read:web/` });
+  expect((await narrow.pages("locks")).flat().map(lockNameOf)).toEqual(names.slice(110));
+  expect(await narrow.pages("locks", { registrations: "" })).toEqual([["web/2"]]);
 });

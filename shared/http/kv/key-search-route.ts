@@ -37,17 +37,17 @@ interface Scanned {
   readonly cursor: string;
 }
 
-/** GET /v1/observe/list: a page of the keys and folders in `?folder`, or of the keys that match `?search`. */
+/** GET /v1/observe/list: a page of the keys and folders in `?folder`, or of the keys that match `?search` or contain `?or`. */
 export function keyListRoute(context: HttpContext): RouteHandler {
   const { store } = context;
   return (request) => {
-    const [folder = "", search = "", after = ""] = ["folder", "search", "after"].map((name) =>
-      parameter(request, name),
+    const [folder = "", search = "", after = "", or = search] = ["folder", "search", "after", "or"].map(
+      (name) => parameter(request, name),
     );
     for (const key of [folder, search, search === "" ? after : after.slice(1)]) checkKey(key, true);
     const { access } = request;
     const scanned =
-      search === "" ? inFolder(store, access, folder, after) : matches(store, access, search, after);
+      search === "" ? inFolder(store, access, folder, after) : matches(store, access, search, or, after);
     return listReply(context, page(store, scanned));
   };
 }
@@ -75,15 +75,16 @@ function* page(
         return yield { next: cursor };
       cursor = step.cursor;
     }
-    if (step?.kind === "key") yield* preview(store, step.name, beginning);
+    if (step?.kind === "key") yield* preview(store, step.name);
     else yield step?.kind === "folder" ? { folder: step.name } : null;
   }
 }
 
-function* preview(
+/** Yields the key if it exists, and nulls that charge the pacer for reading it. */
+export function* preview(
   store: StoreReader,
   key: string,
-  textOf: (value: Uint8Array) => string | null,
+  textOf: (value: Uint8Array) => string | null = beginning,
 ): Generator<KeyPreview | null, void> {
   const stepsRead = readMeter(store);
   const stored = store.get(key);
@@ -112,11 +113,12 @@ function* inFolder(
       : { name, kind: name.includes("/", folder.length) ? "folder" : "key", cursor: name };
 }
 
-/** Yields the keys that begin with `search`, and then the keys that contain it in any letter case. */
+/** Yields the keys that begin with `search`, and then the keys that contain it or `or` in any letter case. */
 function* matches(
   store: StoreReader,
   access: Access,
   search: string,
+  or: string,
   after: string,
 ): Generator<Scanned | null, void> {
   const isSecondPass = after.startsWith(SUBSTRING_PASS);
@@ -125,8 +127,9 @@ function* matches(
       yield name === null ? null : { name, kind: "key", cursor: PREFIX_PASS + name };
   }
   if (search === "") return;
-  const lower = search.toLowerCase();
-  const isMatch = (key: string) => !key.startsWith(search) && key.toLowerCase().includes(lower);
+  const parts = [...new Set([search.toLowerCase(), or.toLowerCase()])];
+  const isMatch = (key: string) =>
+    !key.startsWith(search) && parts.some((part) => key.toLowerCase().includes(part));
   for (const name of readableNames(store, access, "", "", isSecondPass ? after.slice(1) : ""))
     yield name === null
       ? null

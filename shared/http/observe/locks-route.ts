@@ -1,4 +1,4 @@
-import { isQueueKey, LOCK_KEYS, RECEIPT_KEYS } from "../../protocol/own-keys.ts";
+import { isLockKey, lockNameOf } from "../../protocol/own-keys.ts";
 import type { Access } from "../access/access.ts";
 import type { HttpContext, RouteHandler } from "../context.ts";
 import { jsonArrayBody } from "../json-array.ts";
@@ -55,12 +55,12 @@ export function locksRoute(context: HttpContext): RouteHandler {
 function* lockTexts({ node, store }: HttpContext, access: Access): Generator<string | null, void> {
   const listed = new Set<string>();
   for (const taken of store.takenKeys()) {
-    if (taken === null || !isLock(taken.key) || !access.may("read", taken.key)) {
+    if (taken === null || !isLockKey(taken.key) || !access.may("read", taken.key)) {
       yield null;
       continue;
     }
     const { key, session, isDelayed, timer } = taken;
-    const lock = key.startsWith(LOCK_KEYS) ? key.slice(LOCK_KEYS.length) : key;
+    const lock = lockNameOf(key);
     const leftMs = isDelayed || session.ttlMs > 0 ? node.timeLeftMs(timer) : null;
     const row: ListedLock = {
       lock,
@@ -73,8 +73,4 @@ function* lockTexts({ node, store }: HttpContext, access: Access): Generator<str
     yield listed.has(session.id + lock) ? null : jsonText(row);
     listed.add(session.id + lock);
   }
-}
-
-function isLock(key: string): boolean {
-  return !isQueueKey(key) && !key.startsWith(RECEIPT_KEYS);
 }

@@ -21,6 +21,8 @@ export interface ObserveReply extends NodeStatus, HostFacts {
   readonly keysIndex?: number;
   /** Index of the last entry that created or ended a session. Absent like `keysIndex`. */
   readonly sessionsIndex?: number;
+  /** The key prefixes that the caller may read. Absent if it has all rights. */
+  readonly readable?: readonly string[];
   /** The current locks. Present only on the leader, and only if there are any. */
   readonly locks?: SeenLocks;
 }
@@ -53,6 +55,8 @@ export interface SeenLock {
    * right now.
    */
   readonly leftMs: number | "unlimited" | null;
+  /** Present only in the list of registrations. */
+  readonly value?: KeyPreview["value"];
 }
 
 export interface SeenSession {

@@ -121,6 +121,7 @@ export async function editsEveryKind(seen: ClusterPage, url: string): Promise<vo
   await save("Created two\\nlines/second.");
   expect(await client.get("two\nlines/second")).not.toBeNull();
   await page.getByRole("link", { name: "All keys" }).click();
+  await page.locator("p", { hasText: "Created two" }).getByRole("button", { name: "Dismiss" }).click();
   await page.getByText("Created two").waitFor({ state: "detached" });
   await fetch(`${url}/v1/session/create`, { method: "PUT", body: "{}" });
   await seen.shows("never (no TTL)", "Sessions");

@@ -112,7 +112,7 @@ describe.skipIf(CHROMIUM === null)("an unsaved draft in the key editor", () => {
     await seen.press("Change token");
     await seen.press("Cancel");
     await seen.press("Save");
-    await seen.shows("was not executed");
+    await seen.shows("Not saved: Permission denied");
     expect(await seen.tooWide()).toEqual([]);
 
     await seen.press("Change token");
