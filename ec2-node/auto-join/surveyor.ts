@@ -66,7 +66,7 @@ export class ListSurveyor implements Surveyor {
     const { reason } = this.#plan;
     if (reason !== this.#logged?.reason || now >= this.#logged.at + LOG_AGAIN_AFTER_MS) {
       this.#logged = { reason, at: now };
-      this.#node.notify(withFittingAdvice(reason, { id: this.#id, autoJoin: true }));
+      this.#node.notify(withFittingAdvice(reason, this.#id, true));
     }
     return this.#plan;
   }

@@ -6,14 +6,14 @@ import type {
   WriteQueueLimits,
 } from "../../shared/node/defaults.ts";
 import { RaftNode } from "../../shared/node/node.ts";
-import type { ListedPeer, NodeOptions } from "../../shared/node/node-options.ts";
+import type { ListedPeer, NodeOptions, Start } from "../../shared/node/node-options.ts";
 import { REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import type { ElectionPriority, RaftLimits } from "../../shared/raft/core.ts";
-import type { Configuration, NodeId } from "../../shared/raft/types.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import type { Random } from "../random.ts";
 import { keyWithoutValue, STORE_TABLES, storedState } from "../workloads/store/stored-state.ts";
@@ -39,11 +39,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly announces?: boolean;
   /** Whether the node runs as a Durable Object (simulated-durable-object.ts). */
   readonly runsAsDurableObject?: boolean;
-  /**
-   * The initial configuration, if the node belongs to a Raft group of Durable Objects. Such a node has no tables until its
-   * first request.
-   */
-  readonly founding?: Configuration;
+  /** Set if the node belongs to a Raft group of Durable Objects. Such a node has no tables until its first request. */
+  readonly start?: Start;
   readonly dropsCachesWhenQuiet?: boolean;
   readonly timings: Timings;
   readonly limits: Partial<RaftLimits>;
@@ -225,8 +222,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       advertise: options.advertise && address,
       ...(this.joins && {
         peers: [{ address: this.joins.via, id: null }],
-        joins: this.joins.joinOptions,
-        neverFounds: true,
+        start: { type: "join", joins: this.joins.joinOptions },
       }),
       announcedAddress: () => (options.announces ? address : undefined),
       quiet,

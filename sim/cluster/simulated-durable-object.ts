@@ -80,7 +80,7 @@ export class SimulatedDurableObject<
     if (this.isDown) this.#resumesTerm = !this.options.random.chance(shareOfFreshStarts);
     this.#isDown = false;
     const { clusterId } = this.#world.monitor.logs.of(this.id).durable;
-    if (this.isKeptRunning || (clusterId === null && this.options.founding === undefined)) this.#boot();
+    if (this.isKeptRunning || (clusterId === null && this.options.start?.type !== "group")) this.#boot();
   }
 
   #boot(): void {
@@ -153,7 +153,7 @@ export class SimulatedDurableObject<
     const via = this.joins?.via;
     return {
       ...(via !== undefined && { peers: [{ address: via, id: this.#world.network.at(via)!.id }] }),
-      ...(!this.hasJoinFlag && { neverFounds: false }),
+      ...(!this.hasJoinFlag && { start: { type: "bootstrap", joins: this.joins?.joinOptions } }),
       isDurableObject: () => true,
       resumesTerm,
       onAlarmReason: (reason) => {

@@ -48,7 +48,7 @@ export function createGroup(
         advertise: addressOf(id),
         peers: peers.map((peer) => ({ id: peer, address: addressOf(peer) })),
         runsAsDurableObject: true,
-        founding: bootstrapConfiguration(addressOf),
+        start: { type: "group", configuration: bootstrapConfiguration(addressOf) },
         dropsCachesWhenQuiet: true,
         timings: defaultTimings,
         limits: { quiesceAfterMs },

@@ -17,7 +17,7 @@ export interface EdgeIdentity {
   /** Returns a warning that the node itself does not know of, for /health, or null. */
   readonly warning?: (() => string | null) | undefined;
   /** Set only for a group's member: the node options that differ from those of a standalone cluster. */
-  readonly group?: Partial<NodeOptions> & Required<Pick<NodeOptions, "founding">>;
+  readonly group?: Partial<NodeOptions> & Required<Pick<NodeOptions, "start">>;
 }
 
 export const NO_RETRY = { maxRetries: 0 } as const;

@@ -183,7 +183,9 @@ export class NodeConditions {
         (name === "not-a-member" && this.#peers.directory.discovery.outside === null) ||
         (name === "program-too-old" && context.applier.problem === null);
       const text = isRuledOut ? null : this.#describe(name);
-      if (text !== null) return { name, text: withFittingAdvice(text, context.options) };
+      if (text === null) continue;
+      const { id, start } = context.options;
+      return { name, text: withFittingAdvice(text, id, start?.type === "auto-join") };
     }
     return null;
   }

@@ -34,7 +34,7 @@ export class Group extends World {
       machine.disk = { used: 0, quota: 1e9, free: 1e9 };
       machine.program = group.programOf(machine);
       machine.options = {
-        founding: bootstrapConfiguration(addressOf),
+        start: { type: "group", configuration: bootstrapConfiguration(addressOf) },
         isDurableObject: () => true,
         electionPriority: machine.id === "A" ? "normal" : "low",
         flushAfterMs: 30_000,

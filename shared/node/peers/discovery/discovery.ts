@@ -83,7 +83,7 @@ export class Discovery {
     if (listed.found === null) return false;
     // Keep contacting a peer that is in a cluster until this node is added or rejected. A joining node does so even before
     // the peer has a cluster, because no initial member will contact it.
-    const waitsToJoin = listed.clusterId !== null || this.#options.neverFounds === true;
+    const waitsToJoin = listed.clusterId !== null || this.#options.start?.type === "join";
     if (this.#known.configuration === null) return this.#own.clusterId === null && waitsToJoin;
     return findNode(this.#known.configuration, listed.found.id) === undefined;
   }
@@ -92,7 +92,7 @@ export class Discovery {
   isSizePendingAt(address: string): boolean {
     // Under auto-join, a node that waits for its peers reports no size, possibly for a long time, so fast retries do not
     // help.
-    if (this.#options.autoJoins && this.#bootstrap.plan?.action !== "found") return false;
+    if (this.#options.start?.type === "auto-join" && this.#bootstrap.plan?.action !== "found") return false;
     const listed = this.#list.at(address);
     return (
       listed !== undefined &&

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../../raft/types.ts";
 import type { AutoJoinPlan } from "../../auto-join.ts";
-import type { ListedPeer } from "../../node-options.ts";
+import type { NodeOptions } from "../../node-options.ts";
 import type { Introduction } from "../../wire/messages.ts";
 import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import { refuse } from "../identity/peer-refusals.ts";
@@ -34,14 +34,16 @@ export interface ListedAddress {
   isShared?: true;
 }
 
+type ListOwner = Pick<NodeOptions, "id" | "peers" | "advertise" | "start"> & { readonly storeId: string };
+
 export class PeerList {
   readonly all: ListedAddress[];
+  readonly #self: ListOwner;
+  readonly #autoJoins: boolean;
 
-  constructor(self: {
-    readonly id: NodeId;
-    readonly peers: readonly ListedPeer[];
-    readonly advertise: string | null;
-  }) {
+  constructor(self: ListOwner) {
+    this.#self = self;
+    this.#autoJoins = self.start?.type === "auto-join";
     this.all = self.peers
       .filter(({ id }) => id !== self.id)
       .map(({ address, id }) => newlyListed(address, id, address === self.advertise));
@@ -82,6 +84,32 @@ export class PeerList {
 
   get namesOnlySelf(): boolean {
     return this.all.length > 0 && this.all.every(({ isSelf }) => isSelf);
+  }
+
+  /** Records and returns whether the node that has responded at a listed address is this node itself. */
+  detectSelf(listed: ListedAddress, { id, storeId }: Introduction): boolean {
+    listed.isSelf = id === this.#self.id && storeId === this.#self.storeId;
+    if (listed.isSelf && this.#autoJoins) listed.found = listed.problem = null;
+    return listed.isSelf;
+  }
+
+  /** Marks an address at which a second node has responded. Only a node that joins a cluster may list such an address. */
+  detectLoadBalancer(listed: ListedAddress, { id, clusterId }: Introduction): void {
+    const joins = this.#self.start?.type === "join" || (this.#autoJoins && clusterId !== null);
+    if (joins && listed.expectedId === null && listed.found !== null && listed.found.id !== id)
+      listed.isShared = true;
+  }
+
+  /** Records a peer's response, and why it is rejected. Returns whether it is the first to be accepted at this address. */
+  recordAnswer(listed: ListedAddress, other: Introduction, refusal: PeerRefusal | null): boolean {
+    const isFirst = refusal === null && listed.found === null;
+    if (refusal === null) listed.found = { id: other.id, storeId: other.storeId };
+    listed.problem = refusal;
+    listed.size = other.size;
+    listed.clusterId = other.clusterId;
+    // Under auto-join, each survey checks for duplicates itself. Nodes that rejected each other's surveys would wait for ever.
+    listed.isDuplicate = !this.#autoJoins && refusal?.code === "one-node-at-two-addresses";
+    return isFirst;
   }
 
   /** Returns a rejection if the node that responded at `address` does not match the peer list, otherwise null. */

@@ -63,9 +63,9 @@ export class MajorityWatch {
     this.#reportAt += REPORT_EVERY_MS;
     // After a pause of the process, the missed reports are skipped.
     if (this.#reportAt <= now) this.#reportAt = now + REPORT_EVERY_MS;
-    const { neverFounds } = this.#context.options;
+    const { start } = this.#context.options;
     // A joining node requests no votes, so its report says instead that no leader has added it.
-    const fallback = neverFounds && this.#directory.clusterId === null ? NOT_ADDED : NO_VOTE;
+    const fallback = start?.type === "join" && this.#directory.clusterId === null ? NOT_ADDED : NO_VOTE;
     const awaited =
       this.#unreached() ?? this.#others().map((peer) => ({ ...peer, problem: peer.problem ?? fallback }));
     this.#report(awaited);

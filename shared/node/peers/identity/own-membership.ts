@@ -1,15 +1,13 @@
 import { generationOf, hasNode } from "../../../raft/configuration.ts";
 import { findMember } from "../../../raft/quorum.ts";
 import type { Configuration } from "../../../raft/types.ts";
+import type { NodeOptions } from "../../node-options.ts";
+import type { JoinOptions } from "../../wire/messages.ts";
 import type { SelfOptions } from "./self-introduction.ts";
 
-export interface MembershipOptions extends Pick<SelfOptions, "id" | "storeId" | "joins"> {
+export interface MembershipOptions extends Pick<SelfOptions, "id" | "storeId">, Pick<NodeOptions, "start"> {
   /** The cluster id that this node stored before its restart; null if there is none. */
   readonly clusterId: string | null;
-  /** The node joins an existing cluster, and must not found one. */
-  readonly neverFounds?: boolean | undefined;
-  /** See `NodeOptions.autoJoin`. */
-  readonly autoJoins?: boolean;
   /** Whether this node has recently heard from a leader. */
   readonly hasLeader?: () => boolean;
 }
@@ -22,12 +20,16 @@ export class OwnMembership {
   isCommittedMember = false;
   /** How many removed members had this node's id. Null until the entry that added this node is known to be committed. */
   generation: number | null = null;
+  /** This node's request to join a cluster, if it makes one. Under auto-join, it follows the plan. */
+  joins: JoinOptions | undefined;
   readonly #options: MembershipOptions;
   #configuration: Configuration | null = null;
 
   constructor(options: MembershipOptions) {
     this.#options = options;
     this.clusterId = options.clusterId;
+    const { start } = options;
+    if (start?.type === "bootstrap" || start?.type === "join") this.joins = start.joins;
   }
 
   setConfiguration(configuration: Configuration | null): void {
@@ -53,9 +55,8 @@ export class OwnMembership {
    * hears from no leader before its membership is committed: a leader change may have dropped the entry that added it.
    */
   get mustAskAgain(): boolean {
-    const { joins, hasLeader } = this.#options;
-    if (this.isCommittedMember || joins === undefined || this.#configuration === null) return false;
-    return !this.#isVoter(this.#configuration) && hasLeader?.() === false;
+    if (this.isCommittedMember || this.joins === undefined || this.#configuration === null) return false;
+    return !this.#isVoter(this.#configuration) && this.#options.hasLeader?.() === false;
   }
 
   /**
@@ -63,14 +64,15 @@ export class OwnMembership {
    * yet. Until then, peers may still associate the id with the earlier member.
    */
   get isReusingId(): boolean {
-    const { id, joins } = this.#options;
-    return (joins?.replaces === id || joins?.cluster !== undefined) && this.generation === null;
+    const { joins } = this;
+    return (joins?.replaces === this.#options.id || joins?.cluster !== undefined) && this.generation === null;
   }
 
   /** This node was started to join a cluster that existed already, or has reused an id. */
   get isJoiner(): boolean {
-    const { neverFounds, autoJoins, joins } = this.#options;
-    return neverFounds || autoJoins || joins?.replaces !== undefined || (this.generation ?? 0) > 0;
+    const type = this.#options.start?.type;
+    const hasReusedId = this.joins?.replaces !== undefined || (this.generation ?? 0) > 0;
+    return type === "join" || type === "auto-join" || hasReusedId;
   }
 
   get isLearner(): boolean {

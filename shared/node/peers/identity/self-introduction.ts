@@ -31,11 +31,6 @@ export interface SelfOptions {
   readonly stateMachineVersion?: number;
   /** The highest cluster version that this node's state machine supports. */
   readonly knownLevel?: number;
-  /**
-   * How this node joins an existing cluster; undefined for a node that bootstraps a new one. `PeerDirectory.setPlan` changes
-   * this option.
-   */
-  joins?: JoinOptions | undefined;
   /** Whether this node has no disk space for new values. */
   readonly isFull?: () => boolean;
 }
@@ -78,18 +73,17 @@ export class SelfIntroduction {
     return announced === null || announced.startsWith(":") ? fallbackAddress() : announced;
   }
 
-  /** Builds this node's introduction, and reuses it until a field changes. With `isJoining` it includes the join request. */
+  /** Builds this node's introduction, and reuses it until a field changes. */
   make(
     version: number,
     clusterId: string | null,
     size: number | undefined,
-    isJoining: boolean,
+    joins: JoinOptions | undefined,
     generation: number,
   ): Introduction {
     const address = this.#options.announcedAddress?.();
     const histories = this.#options.histories?.();
     const diskFull = this.#options.isFull?.() === true || undefined;
-    const joins = isJoining ? this.#options.joins : undefined;
     const made = this.#made;
     if (
       made?.version === version &&
