@@ -6,9 +6,8 @@ import { RaftNode } from "../../shared/node/node.ts";
 import type { Clock } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
 import { TICK_MS } from "../../shared/node/requests/key-expiry.ts";
+import { expiriesOf } from "../../shared/node/state-machine/kind.ts";
 import { SESSION_SCHEMA } from "../../shared/storage/entry.ts";
-import type { Expiries } from "../../shared/storage/expiries.ts";
-import { EXPIRIES } from "../../shared/storage/expiries.ts";
 import { SqliteStorage } from "../../shared/storage/sqlite.ts";
 import { encodeSessionCommand } from "../../shared/store/commands/session-command.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
@@ -51,7 +50,7 @@ export async function startMemoryNode(onFatal: (error: unknown) => void): Promis
   const database = new DatabaseSync(":memory:");
   database.exec("PRAGMA temp_store = MEMORY");
   const store = new KeyValueStore();
-  const expiries = Reflect.get(store, EXPIRIES) as Expiries;
+  const expiries = expiriesOf(store)!;
   const raft = await RaftNode.open({
     id: "A",
     peers: [],

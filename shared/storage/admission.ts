@@ -1,8 +1,5 @@
 import type { Payload } from "./entry.ts";
 
-/** The property key of a state machine's `Admission`. The node reads it once, before `open`. */
-export const ADMISSION: unique symbol = Symbol.for("raft-lite.admission");
-
 export type CommandBytes = Pick<Payload, "schema" | "bytes">;
 
 /** A command in the leader's log that is not applied yet. */

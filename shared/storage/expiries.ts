@@ -1,12 +1,5 @@
 import type { CommandBytes } from "./admission.ts";
-import type { LogEntry, Payload, UncountedEntry } from "./entry.ts";
-
-/**
- * The property key of a state machine's `Expiries`. The node reads it once, before `open`, so the object must never be
- * replaced. A state machine with this property supports `LEVEL_WITH_EXPIRY`. The key is a symbol so that a wrapper that
- * forwards properties by name, and therefore cannot expire keys, stays at the automatic level.
- */
-export const EXPIRIES: unique symbol = Symbol.for("raft-lite.expiries");
+import type { LogEntry, UncountedEntry } from "./entry.ts";
 
 /** A key, or the keys under a prefix, that a read or a condition looks at. */
 export interface KeyRange {
@@ -52,10 +45,6 @@ export interface Expiries {
   readonly nextAt: number | null;
   /** Counts key changes. The leader uses it to estimate the write rate. */
   readonly changes: number;
-  /** Estimates how many keys a command will change or read. A prefix counts as at most `maxPerPrefix` keys. Never throws. */
-  changesIn(command: Pick<Payload, "schema" | "bytes">, maxPerPrefix: number): number;
-  /** Whether a command has at most `maxOperations`, and names no prefix. Never throws. */
-  hasFewKeys(command: Pick<Payload, "schema" | "bytes">, maxOperations: number): boolean;
   /**
    * Returns a command that deletes the first batch of keys that expire at or before `wallTime`, or null if it found none.
    * After null, the node retries in a later turn if `nextAt` is still in the past.

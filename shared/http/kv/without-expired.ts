@@ -1,13 +1,12 @@
-import type { Expiries } from "../../storage/expiries.ts";
-import { EXPIRIES } from "../../storage/expiries.ts";
+import { expiriesOf } from "../../node/state-machine/kind.ts";
 import type { StoreReader } from "../context.ts";
 
 /** Calls `look`, whose reads and new lists skip the keys that `ReadPoint.expiredUpTo` names. */
 export function withoutExpired<Value>(
-  store: StoreReader & { readonly [EXPIRIES]?: Expiries },
+  store: StoreReader,
   expiredUpTo: number | undefined,
   look: () => Value,
 ): Value {
-  const expiries = expiredUpTo ? store[EXPIRIES] : undefined;
+  const expiries = expiredUpTo ? expiriesOf(store) : undefined;
   return expiries ? expiries.without(expiredUpTo!, look) : look();
 }

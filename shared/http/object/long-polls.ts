@@ -1,5 +1,5 @@
 import type { NodeApi } from "../../node/api.ts";
-import { runnerOf } from "../../node/state-machine/hooks.ts";
+import { runnerOf } from "../../node/state-machine/kind.ts";
 import type { StateMachine } from "../../node/state-machine/state-machine.ts";
 import { remoteOf } from "../../programs/objects/remote.ts";
 import { POLL_MS } from "../../protocol/object-calls.ts";
@@ -86,7 +86,7 @@ export class LongPolls {
     const messages = new Map<string, WatchMessage | null>();
     if (this.#hasChanged) for (const poll of this.#waiting.keys()) this.#due.add(poll);
     this.#hasChanged = false;
-    const maxReads = runnerOf(this.#machine)?.costs?.readsPerTurn;
+    const maxReads = runnerOf(this.#machine)?.costs.readsPerTurn;
     for (const poll of this.#due) {
       const { key, known, read } = poll;
       if (messages.size === maxReads && !messages.has(key)) continue;

@@ -14,7 +14,6 @@ import type { Peers } from "../peers/peers.ts";
 import type { DiskSpace } from "../ports.ts";
 import type { ClientRequests } from "../requests/client-requests.ts";
 import { CHECKS } from "../requests/conditions.ts";
-import { expiriesOf } from "../state-machine/hooks.ts";
 
 type StatusContext = Uses<
   | "applier"
@@ -25,10 +24,10 @@ type StatusContext = Uses<
   | "fail"
   | "id"
   | "incarnations"
+  | "kind"
   | "knownLagOf"
   | "log"
   | "maxElectionTimeoutMs"
-  | "options"
   | "raft"
   | "reporter"
   | "cpuWatch"
@@ -246,10 +245,9 @@ export class StatusReader {
   }
 
   #expiryGauges(): Metric[] {
-    const { clock, options } = this.#context;
-    const expiries = expiriesOf(options.stateMachine);
-    if (expiries === undefined) return [];
-    const overdueMs = Math.max(0, clock.wallTime() - (expiries.nextAt ?? Number.POSITIVE_INFINITY));
+    const { clock, kind } = this.#context;
+    if (kind.type !== "store") return [];
+    const overdueMs = Math.max(0, clock.wallTime() - (kind.expiries.nextAt ?? Number.POSITIVE_INFINITY));
     const help = "Time since the most overdue key on this node should have expired; 0 if no key is due.";
     return [gauge("expiry_overdue_seconds", help, overdueMs / 1000)];
   }

@@ -2,10 +2,9 @@ import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { Uses } from "../context/node-context.ts";
 import { bugText } from "../state-machine/bug-text.ts";
 import type { CommandRunner, ProgramProblem } from "../state-machine/command-runner.ts";
-import { runnerOf } from "../state-machine/hooks.ts";
 import type { UndecidedCommands } from "./undecided-commands.ts";
 
-type CompatibilityContext = Uses<"applier" | "options" | "raft" | "reporter">;
+type CompatibilityContext = Uses<"applier" | "kind" | "raft" | "reporter">;
 
 /**
  * Keeps a node from leading if its program cannot read the state of its `defineObject` object. Such a node still applies
@@ -26,7 +25,7 @@ export class ProgramCompatibility {
   constructor(context: CompatibilityContext, undecided: UndecidedCommands) {
     this.#context = context;
     this.#undecided = undecided;
-    this.#runner = runnerOf(context.options.stateMachine);
+    this.#runner = context.kind.type === "object" ? context.kind : undefined;
   }
 
   /** Why this node cannot serve clients, or null. A problem during a replay is ignored, because a later entry may resolve it. */
@@ -53,6 +52,7 @@ export class ProgramCompatibility {
     if (isUnsure || runner.problem !== null) raft.step({ type: "demote", isDemoted: true }, now);
   }
 
+  /** Adjusts the election priority, and logs the program's problem and its warnings about costs. */
   poll(now: number): void {
     const { raft, reporter, applier } = this.#context;
     const { problem } = this;
@@ -72,5 +72,7 @@ export class ProgramCompatibility {
     // Request the leadership transfer in every loop turn, because Raft ignores it until the successor has answered a
     // heartbeat.
     if (this.#successor !== null) raft.step({ type: "transfer", to: this.#successor }, now);
+    for (const warning of this.#runner?.costs.takeWarnings() ?? [])
+      reporter.report({ type: "notice", message: `Warning: ${warning}`, isAboutProgram: true });
   }
 }

@@ -3,11 +3,12 @@ import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
 import type { Uses } from "../context/node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { RenewRequest } from "../wire/messages.ts";
-import type { CommandAppender } from "./command-appender.ts";
 import type { NodeConditions } from "./conditions.ts";
 import type { Due } from "./deadline-queue.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
 import type { LeaderTimers } from "./leader-timers.ts";
+import type { AdmissionPolicy } from "./policies/admission-policy.ts";
+import { StorePolicy } from "./policies/store-policy.ts";
 import { noLeaderError } from "./refusals.ts";
 
 type RenewalsContext = Uses<"applier" | "clock" | "rpcBase" | "id" | "raft" | "schedule">;
@@ -57,7 +58,7 @@ export class Renewals {
   readonly #peers: RenewalsPeers;
   readonly #conditions: NodeConditions;
   readonly #timers: LeaderTimers;
-  readonly #appender: CommandAppender;
+  readonly #policy: AdmissionPolicy;
   readonly #pending = new DeadlineQueue<Pending>();
   #unsent = new Set<Pending>();
   #unsentExpired = new Set<Pending>();
@@ -75,13 +76,13 @@ export class Renewals {
     peers: RenewalsPeers,
     timers: LeaderTimers,
     conditions: NodeConditions,
-    appender: CommandAppender,
+    policy: AdmissionPolicy,
   ) {
     this.#context = context;
     this.#peers = peers;
     this.#conditions = conditions;
     this.#timers = timers;
-    this.#appender = appender;
+    this.#policy = policy;
     // Start the RPC ids in a new range at each start of the node, so that a late response from before a restart matches no
     // new RPC.
     this.#last = context.rpcBase * RPCS_PER_START;
@@ -169,7 +170,8 @@ export class Renewals {
     if (expired === undefined) this.#timers.renew(timers, respond);
     else if (raft.role === "Leader") {
       const keys = expired.map((key) => ({ key, isPrefix: false }));
-      const index = this.#appender.deleteExpired(() => keys, clock.now());
+      const index =
+        this.#policy instanceof StorePolicy ? this.#policy.deleteExpired(() => keys, clock.now()) : 0;
       if (typeof index === "number") this.#deleting.push({ index, term: raft.term, respond });
     }
   }

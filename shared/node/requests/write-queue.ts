@@ -1,14 +1,13 @@
 import type { RaftLiteError } from "../../errors.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { callOf } from "../../storage/entry.ts";
-import type { Expiries } from "../../storage/expiries.ts";
 import { getOrAdd } from "../../util/get-or-add.ts";
 import type { CommandOutcome, RequestOptions, StartWrite } from "../api.ts";
 import type { Uses } from "../context/node-context.ts";
 import type { WriteQueueLimits } from "../defaults.ts";
 import { DEFAULT_MAX_WAITING_BYTES, DEFAULT_WRITE_QUEUE_LIMITS } from "../defaults.ts";
 import type { Command } from "../state-machine/command.ts";
-import { expiriesOf } from "../state-machine/hooks.ts";
+import type { StoreKind } from "../state-machine/kind.ts";
 import { MAX_KEYS_PER_PREFIX } from "./apply-backlog.ts";
 import type { Due } from "./deadline-queue.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
@@ -16,7 +15,7 @@ import { MAX_WAITING } from "./refusals.ts";
 import type { Moment } from "./write-window.ts";
 import { WriteWindow } from "./write-window.ts";
 
-type WriteQueueContext = Uses<"applier" | "busyMs" | "clock" | "options" | "schedule"> & {
+type WriteQueueContext = Uses<"applier" | "busyMs" | "clock" | "kind" | "options" | "schedule"> & {
   longestTurnWaitMs: number;
 };
 
@@ -62,7 +61,7 @@ export class WriteQueue {
   reads = 0;
   readonly #context: WriteQueueContext;
   /** undefined if a program wraps the store. Writes are then judged by their bytes alone. */
-  readonly #store: Expiries | undefined;
+  readonly #store: StoreKind | undefined;
   readonly #limits: WriteQueueLimits;
   readonly #window: WriteWindow;
   #bytesInFlight = 0;
@@ -76,7 +75,7 @@ export class WriteQueue {
 
   constructor(context: WriteQueueContext) {
     this.#context = context;
-    this.#store = expiriesOf(context.options.stateMachine);
+    this.#store = context.kind.type === "store" ? context.kind : undefined;
     this.#limits = context.options.writeQueueLimits ?? DEFAULT_WRITE_QUEUE_LIMITS;
     this.#window = new WriteWindow(this.#limits);
   }

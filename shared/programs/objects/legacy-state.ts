@@ -1,7 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { Command } from "../../node/state-machine/command.ts";
-import type { FrozenFailure } from "../../node/state-machine/hooks.ts";
-import { FAILED_ON_FROZEN } from "../../node/state-machine/hooks.ts";
+import { kindOf } from "../../node/state-machine/kind.ts";
 import { refusal } from "../../protocol/refusal.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { MemoryStateMachine } from "../define-state-machine.ts";
@@ -18,7 +17,7 @@ export interface LegacyProgram {
  */
 export class LegacyState {
   readonly #program: LegacyProgram | undefined;
-  #machine: (MemoryStateMachine<unknown> & FrozenFailure) | undefined;
+  #machine: MemoryStateMachine<unknown> | undefined;
   /** The last snapshot, and the commands since then. `#replay` builds a copy of the state from them. */
   #base: Uint8Array[] | null = null;
   #commands: { readonly entry: LogEntry; readonly level: number }[] = [];
@@ -39,7 +38,7 @@ export class LegacyState {
   }
 
   get hasFailedOnFrozen(): boolean {
-    return this.#machine?.[FAILED_ON_FROZEN] === true;
+    return this.#machine !== undefined && kindOf(this.#machine).hasFailedOnFrozen;
   }
 
   /** See `StateMachine.since`. */

@@ -1,5 +1,5 @@
 import type { Command } from "../../node/state-machine/command.ts";
-import { runnerOf } from "../../node/state-machine/hooks.ts";
+import { runnerOf } from "../../node/state-machine/kind.ts";
 import type { StateMachine } from "../../node/state-machine/state-machine.ts";
 
 /**

@@ -11,7 +11,7 @@ import type { KeySpace } from "./key-space.ts";
 const MIN_KEYS_PER_READ = 192;
 
 /**
- * Estimates how many keys a command will change or read (see `Expiries.changesIn`). Each operation counts as one, plus the
+ * Estimates how many keys a command will change or read (see `StoreKind.changesIn`). Each operation counts as one, plus the
  * keys that are now under its prefix. The key table is not read for that.
  */
 export function commandSize(
@@ -35,7 +35,7 @@ export function commandSize(
   }
 }
 
-/** See `Expiries.hasFewKeys`. */
+/** See `StoreKind.hasFewKeys`. */
 export function hasFewKeys(
   { schema, bytes }: Pick<Payload, "schema" | "bytes">,
   maxOperations: number,

@@ -18,7 +18,7 @@ import type { RangeTombstones } from "../tables/range-tombstones.ts";
  * over several flushes, and does not block the event loop for long.
  */
 const PART_PER_FLUSH = 1 / 4;
-/** A flush writes more rows than this only if it has as many changes, which the node limits (`IS_FLUSH_FULL`). */
+/** A flush writes more rows than this only if it has as many changes, which the node limits (`isFlushFull`). */
 const MAX_PART_ROWS = 4096;
 
 /**

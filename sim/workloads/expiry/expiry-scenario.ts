@@ -1,4 +1,4 @@
-import { expiriesOf } from "../../../shared/node/state-machine/hooks.ts";
+import { expiriesOf } from "../../../shared/node/state-machine/kind.ts";
 import { LEVEL_WITH_EXPIRY } from "../../../shared/raft/level.ts";
 import type { Expiry } from "../../../shared/store/commands/operation-rules.ts";
 import type { Operation } from "../../../shared/store/commands/operations.ts";

@@ -1,5 +1,4 @@
-import type { Expiries } from "../../../shared/storage/expiries.ts";
-import { EXPIRIES } from "../../../shared/storage/expiries.ts";
+import { expiriesOf } from "../../../shared/node/state-machine/kind.ts";
 import { decodeOperations } from "../../../shared/store/commands/placed-operations.ts";
 import { delayTimer } from "../../../shared/store/locks/session-timers.ts";
 import { isShrunk } from "./constants.ts";
@@ -60,7 +59,7 @@ export function checkLocks(replica: Replica): void {
 
 export function checkExpiries(replica: Replica): void {
   const { store, model, history } = replica;
-  const expiries = (store as { [EXPIRIES]?: Expiries })[EXPIRIES]!;
+  const expiries = expiriesOf(store)!;
   const time = history.time + history.random.int(0, 5000);
   replica.trace(`find the keys that expire by ${time}`);
   const never = Number.POSITIVE_INFINITY;

@@ -1,7 +1,8 @@
 import { SESSION_TABLES } from "../../../shared/node/dedup/command-dedup.ts";
+import type { StoreKind } from "../../../shared/node/state-machine/kind.ts";
+import { kindOf } from "../../../shared/node/state-machine/kind.ts";
 import { isRefusal } from "../../../shared/protocol/refusal.ts";
 import { DELETION_SCHEMA } from "../../../shared/storage/deletion.ts";
-import { IS_FLUSH_FULL } from "../../../shared/storage/flush-limit.ts";
 import { LogStore } from "../../../shared/storage/log-store.ts";
 import { writeMeta } from "../../../shared/storage/meta.ts";
 import { schemaVersionOf } from "../../../shared/storage/schema.ts";
@@ -157,7 +158,7 @@ export class Replica {
     expectSame(`result of entry ${entry.index}`, showResult(actual), result);
     if (entry.data.schema === DELETION_SCHEMA && !isRefusal(actual)) this.#erase();
     this.#checkWatches();
-    if ((this.store as { [IS_FLUSH_FULL]?: () => boolean })[IS_FLUSH_FULL]!()) this.flush();
+    if ((kindOf(this.store) as StoreKind).isFlushFull()) this.flush();
     return true;
   }
 

@@ -1,8 +1,8 @@
 import { messageOf } from "../../../shared/errors.ts";
 import type { BackupProgress, HeldState } from "../../../shared/groups/member-rpc.ts";
 import type { RaftNode } from "../../../shared/node/node.ts";
-import type { LoggedChange } from "../../../shared/node/requests/first-change.ts";
 import { CONFIRM_MS, FOLLOWER_DELAY_MS } from "../../../shared/node/requests/host-alarm.ts";
+import type { LoggedChange } from "../../../shared/node/requests/policies/object-policy.ts";
 import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
 import type { LogIndex, Term } from "../../../shared/raft/types.ts";
 import { printable } from "../../../shared/text/printable.ts";

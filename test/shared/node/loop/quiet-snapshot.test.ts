@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { runnerOf } from "../../../../shared/node/state-machine/hooks.ts";
+import { runnerOf } from "../../../../shared/node/state-machine/kind.ts";
 import { defineObject } from "../../../../shared/programs/objects/define-object.ts";
 import { ObjectWorld } from "../../../support/virtual/object-world.ts";
 

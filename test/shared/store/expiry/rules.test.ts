@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { expiriesOf } from "../../../../shared/node/state-machine/hooks.ts";
+import { expiriesOf } from "../../../../shared/node/state-machine/kind.ts";
 import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import { acquire, create, destroy, expire, ONE, step, TWO, transaction } from "../locks/commands.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { expiriesOf } from "../../../../shared/node/state-machine/hooks.ts";
+import { expiriesOf } from "../../../../shared/node/state-machine/kind.ts";
 import { LEVEL_WITH_EXPIRY } from "../../../../shared/raft/level.ts";
 import type { Operation } from "../../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";

@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from "vitest";
 import type { Command } from "../../../../shared/node/state-machine/command.ts";
-import { expiriesOf } from "../../../../shared/node/state-machine/hooks.ts";
+import type { StoreKind } from "../../../../shared/node/state-machine/kind.ts";
+import { kindOf } from "../../../../shared/node/state-machine/kind.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { step, transaction } from "../locks/commands.ts";
 import { Bench, del, put } from "../support.ts";
@@ -19,7 +20,7 @@ describe.for(["in memory", "in the key table"])("with the keys %s", (place) => {
   for (let team = 0; team < 10; team++) bench.operations(times(600, (at) => put(`team/${team}/${at}`, "")));
   bench.flush();
   const sizeOf = (command: Command, maxPerPrefix = 512) =>
-    expiriesOf(bench.store)!.changesIn(command, maxPerPrefix);
+    (kindOf(bench.store) as StoreKind).changesIn(command, maxPerPrefix);
 
   test("an empty prefix counts as one key, and a large one as the limit", () => {
     expect(sizeOf(deletes("none/"))).toBe(1);

@@ -1,0 +1,71 @@
+import { AUTOMATIC_LEVEL } from "../../raft/level.ts";
+import type { Admission, CommandBytes } from "../../storage/admission.ts";
+import type { Expiries } from "../../storage/expiries.ts";
+import type { CommandRunner } from "./command-runner.ts";
+
+/**
+ * The key under which a built-in state machine declares its `MachineKind`. It is a symbol, because a user's class may have a
+ * member of any name, and because a wrapper that forwards the store's members by name must count as `custom`. `Symbol.for`
+ * makes the key match even if a program loads two copies of this package.
+ */
+export const KIND: unique symbol = Symbol.for("raft-lite.kind");
+
+/** What the node knows of a state machine beyond the `StateMachine` interface. */
+export type MachineKind = StoreKind | ObjectKind | CustomKind;
+
+interface AnyKind {
+  /** The highest cluster version whose entries the state machine can apply. Compare it with `knowsLevel`. */
+  readonly knownLevel: number;
+  /**
+   * A handler of `defineStateMachine` has failed on a frozen constant of `initial`. Release 0.4 copied such a constant, so the
+   * same command may have succeeded and been acknowledged there.
+   */
+  readonly hasFailedOnFrozen: boolean;
+}
+
+/** `KeyValueStore`, or a subclass of it. */
+export interface StoreKind extends AnyKind {
+  readonly type: "store";
+  readonly expiries: Expiries;
+  readonly admission: Admission;
+  /** Whether the store holds as much unflushed work as one turn can write. */
+  isFlushFull(): boolean;
+  /** Estimates how many keys a command will change or read. A prefix counts as at most `maxPerPrefix` keys. Never throws. */
+  changesIn(command: CommandBytes, maxPerPrefix: number): number;
+  /** Whether a command has at most `maxOperations`, and names no prefix. Never throws. */
+  hasFewKeys(command: CommandBytes, maxOperations: number): boolean;
+}
+
+/** An object of `defineObject`. */
+export interface ObjectKind extends AnyKind, CommandRunner {
+  readonly type: "object";
+}
+
+/** A program of `defineStateMachine`, or a user's own `StateMachine`. */
+export interface CustomKind extends AnyKind {
+  readonly type: "custom";
+  /** Whether its handlers draw random numbers from their log entries (entry-random.ts). */
+  readonly drawsRandom: boolean;
+}
+
+/** The kind of a state machine that declares none. */
+export const CUSTOM: CustomKind = {
+  type: "custom",
+  knownLevel: AUTOMATIC_LEVEL,
+  hasFailedOnFrozen: false,
+  drawsRandom: false,
+};
+
+export function kindOf(machine: object): MachineKind {
+  return (machine as { readonly [KIND]?: MachineKind })[KIND] ?? CUSTOM;
+}
+
+export function runnerOf(machine: object): ObjectKind | undefined {
+  const kind = kindOf(machine);
+  return kind.type === "object" ? kind : undefined;
+}
+
+export function expiriesOf(machine: object): Expiries | undefined {
+  const kind = kindOf(machine);
+  return kind.type === "store" ? kind.expiries : undefined;
+}
