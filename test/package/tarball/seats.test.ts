@@ -15,8 +15,8 @@ import { pack, run } from "./project.ts";
 const TUTORIAL = "docs/start/first-object.md";
 const [firstWorker] = blocksOf(TUTORIAL, "ts") as [string];
 const [settings] = blocksOf(TUTORIAL, "jsonc") as [string];
-const [storesWorker, onNode] = blocksOf("docs/guides/groups.md", "ts") as [string, string];
-const BACKUPS = "docs/guides/object-backups.md";
+const GROUPS = "docs/guides/groups.md";
+const [storesWorker, onNode] = blocksOf(GROUPS, "ts") as [string, string];
 const TOKEN = "the-admins-token";
 
 const home = mkdtempSync(join(tmpdir(), "raft-lite-seats-"));
@@ -63,10 +63,10 @@ function bookAs(url: string, who: string, seat: string): string {
   return shell(`curl -s ${url}/shows/friday -H 'authorization: Bearer ${token}' -d '{"seat":"${seat}"}'`);
 }
 
-/** The source files that a page prints, by the names in their first lines. */
-function filesOf(page: string): Record<string, string> {
+/** The source files that a page or one of its sections prints, by the names in their first lines. */
+function filesOf(page: string, heading?: string): Record<string, string> {
   return Object.fromEntries(
-    blocksOf(page, "ts").flatMap((block) => {
+    blocksOf(page, "ts", heading).flatMap((block) => {
       const name = /^\/\/ (\S+)\n/.exec(block)?.[1];
       return name === undefined ? [] : [[name, block] as const];
     }),
@@ -201,7 +201,7 @@ describe("the `defineObject` guide", () => {
   /** The code blocks about objects, keyed by the file name in each block's first line. */
   const { "src/presence.ts": presence, ...files } = {
     ...filesOf("docs/guides/objects.md"),
-    ...filesOf("docs/guides/groups.md"),
+    ...filesOf(GROUPS, "Presence"),
     ...filesOf("docs/guides/embedding.md"),
     ...filesOf("docs/guides/state-machines.md"),
   };
@@ -221,9 +221,9 @@ describe("the `defineObject` guide", () => {
   });
 
   test("the backup guide's code compiles with its bucket", () => {
-    const config = { ...JSON.parse(settings), ...JSON.parse(`{${blocksOf(BACKUPS, "json")[0]}}`) };
+    const config = { ...JSON.parse(settings), ...JSON.parse(`{${blocksOf(GROUPS, "json")[0]}}`) };
     const { "src/show.ts": show, "src/index.ts": index } = files;
-    const sources = { "src/show.ts": show!, "src/index.ts": index!, ...filesOf(BACKUPS) };
+    const sources = { "src/show.ts": show!, "src/index.ts": index!, ...filesOf(GROUPS, "Backups") };
     const site = guideProject("backups", sources, JSON.stringify(config));
     onTestFinished(() => rmSync(site, { recursive: true, force: true }));
     expect(shell("wrangler deploy --dry-run", site)).toMatch(/env\.COPIES \(show-copies\)/);
