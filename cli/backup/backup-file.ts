@@ -8,7 +8,7 @@ import type { KeyColumns } from "../../shared/store/snapshot/copied-keys.ts";
 import { CopiedKeys, keysIn } from "../../shared/store/snapshot/copied-keys.ts";
 import { KEYS } from "../../shared/store/snapshot/state-copies.ts";
 import type { Parts } from "./backup-bytes.ts";
-import { BackupBytes } from "./backup-bytes.ts";
+import { unpacked } from "./backup-bytes.ts";
 
 const READ_BYTES = 256 << 10;
 
@@ -24,9 +24,8 @@ const fromDisk: Open = (file) => createReadStream(file, { highWaterMark: READ_BY
 export async function* readBackupFile(file: string, open: Open = fromDisk): AsyncGenerator<Frame, void> {
   const reader = new SnapshotFrameReader();
   let last: Frame | undefined;
-  const content = new BackupBytes(open(file));
   try {
-    for await (const bytes of content) {
+    for await (const bytes of unpacked(open(file))) {
       for (const frame of reader.read(bytes)) {
         if (last?.kind === "end") throw damaged(file, "unexpected data after the end marker");
         if (last === undefined) checkHead(file, frame);
@@ -38,7 +37,7 @@ export async function* readBackupFile(file: string, open: Open = fromDisk): Asyn
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (error instanceof RaftLiteError && code === "snapshot-damaged") {
-      if (last === undefined) throw noBackup(file, content.otherKind);
+      if (last === undefined) throw noBackup(file);
       throw damaged(file, String(error.details.problem));
     }
     if (error instanceof RaftLiteError) throw error;
@@ -49,7 +48,7 @@ export async function* readBackupFile(file: string, open: Open = fromDisk): Asyn
       cause: error,
     });
   }
-  if (last === undefined) throw noBackup(file, content.otherKind);
+  if (last === undefined) throw noBackup(file);
   if (last.kind !== "end" || !reader.isBetweenFrames) throw damaged(file, "it is truncated");
 }
 
@@ -61,9 +60,8 @@ function checkHead(file: string, frame: Frame): void {
   throw new RaftLiteError("backup-too-new", message);
 }
 
-function noBackup(file: string, otherKind?: string): RaftLiteError {
-  const why = otherKind === undefined ? ", or its header is corrupt" : `: ${otherKind}`;
-  return new RaftLiteError("no-backup", `${file} is not a Raft Lite backup${why}`);
+function noBackup(file: string): RaftLiteError {
+  return new RaftLiteError("no-backup", `${file} is not a Raft Lite backup, or its header is corrupt`);
 }
 
 function damaged(file: string, problem: string): RaftLiteError {

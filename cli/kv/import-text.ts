@@ -1,8 +1,6 @@
+import { encodingOf } from "../../shared/util/decode-text.ts";
 import type { Parts } from "../backup/backup-bytes.ts";
-import { BackupBytes } from "../backup/backup-bytes.ts";
-
-/** The encodings by their byte order marks, in hex. PowerShell's `>` writes UTF-16. */
-const MARKED: Readonly<Record<string, string>> = { fffe: "utf-16le", feff: "utf-16be" };
+import { HEAD_BYTES, unpacked } from "../backup/backup-bytes.ts";
 
 /** The file has bytes that its encoding does not allow. The message is the encoding's name. */
 export class BadEncoding extends Error {
@@ -35,9 +33,10 @@ export async function* importText(parts: Parts): AsyncGenerator<string, void> {
     yield text;
   }
   try {
-    for await (const bytes of new BackupBytes(parts)) {
+    for await (const bytes of unpacked(parts)) {
       if (decoders === undefined) {
-        const encoding = encodingOf(Buffer.from(bytes.subarray(0, 16)));
+        checkHead(Buffer.from(bytes.subarray(0, HEAD_BYTES)));
+        const encoding = encodingOf(bytes);
         decoders = { strict: new TextDecoder(encoding, { fatal: true }), lenient: new TextDecoder(encoding) };
       }
       yield* decode(bytes);
@@ -50,12 +49,10 @@ export async function* importText(parts: Parts): AsyncGenerator<string, void> {
 }
 
 /** Throws if the file does not begin like text. */
-function encodingOf(head: Buffer): string {
+function checkHead(head: Buffer): void {
   // A backup begins with 13 bytes of binary framing and a JSON object (frames.ts). Byte 8, the frame's kind, is zero.
   if (head[8] === 0 && head.toString("latin1", 13, 15) === '{"')
     throw new Error("it is a backup; pipe `kv export --from FILE` into `kv import -`");
-  const marked = MARKED[head.toString("hex", 0, 2)];
-  if (marked === undefined && head.includes(0))
+  if (encodingOf(head) === "utf-8" && head.includes(0))
     throw new Error("it is not UTF-8 or UTF-16 text with a byte order mark; save it as UTF-8");
-  return marked ?? "utf-8";
 }

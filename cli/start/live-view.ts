@@ -25,6 +25,9 @@ const FREE_ROWS = 2;
  *
  * Between two draws the cursor rests on the table's first row. So a draw never has to find that row again, and erases no line
  * above it, however the terminal has rewrapped its text meanwhile.
+ *
+ * `log-update` does not fit. It inserts line breaks into long lines, which breaks a copied command. And it counts rows at the old
+ * width: when the terminal narrows from 120 to 40 columns, it erases 5 of the 9 rows that a table of four lines then takes.
  */
 export class LiveView {
   readonly #terminal: Terminal;

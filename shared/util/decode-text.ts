@@ -1,18 +1,18 @@
-const UTF8 = decoder("utf-8");
-/** The UTF-16 encodings, by their byte-order marks. PowerShell uses UTF-16 when its output goes to a file. */
-const UTF16 = [
-  { mark: [0xff, 0xfe], name: "utf-16le" },
-  { mark: [0xfe, 0xff], name: "utf-16be" },
-] as const;
+const UTF8 = new TextDecoder("utf-8", { fatal: true });
 
 /**
- * Decodes user-supplied text, and strips its byte-order mark. Accepts UTF-8, or UTF-16 with a byte-order mark; returns null
- * for anything else.
+ * Returns the encoding that a byte order mark names, or else UTF-8. PowerShell's `>` writes UTF-16 with a mark. Importing this
+ * function from `@exodus/bytes` would cost each program 15 ms of CPU time at its start.
  */
+export function encodingOf({ 0: first, 1: second }: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
+  if (first === 0xff && second === 0xfe) return "utf-16le";
+  return first === 0xfe && second === 0xff ? "utf-16be" : "utf-8";
+}
+
+/** Decodes a user's text, and strips its byte order mark. Returns null if the bytes are invalid in their encoding. */
 export function decodeText(bytes: Uint8Array): string | null {
-  // A byte-order mark alone does not count as text.
-  const utf16 = bytes.length > 2 && UTF16.find(({ mark }) => mark[0] === bytes[0] && mark[1] === bytes[1]);
-  return decode(bytes, utf16 ? decoder(utf16.name) : UTF8);
+  const encoding = encodingOf(bytes);
+  return decode(bytes, encoding === "utf-8" ? UTF8 : new TextDecoder(encoding, { fatal: true }));
 }
 
 /** Decodes strict UTF-8, for machine-generated text. Returns null if the bytes are invalid. */
@@ -26,8 +26,4 @@ function decode(bytes: Uint8Array, by: TextDecoder): string | null {
   } catch {
     return null;
   }
-}
-
-function decoder(encoding: string): TextDecoder {
-  return new TextDecoder(encoding, { fatal: true });
 }

@@ -1,5 +1,4 @@
-import { ALPHABET } from "./base64.ts";
-
+const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 const PADDING = "=".charCodeAt(0);
 
 /** The two characters for each twelve bits, the first in the high byte. */

@@ -42,7 +42,7 @@ export function readToken(file: string | undefined): string | null {
   throw new RaftLiteError("secret-malformed", message);
 }
 
-/** Reads a file's text, without its final line break. Throws if the file is unreadable or empty, or its encoding is ambiguous. */
+/** Reads a file's text, without its final line break. Throws if the file is unreadable, empty or not text. */
 export function readCredentialFile(flag: string, file: string): string {
   let bytes: Uint8Array;
   try {
@@ -57,26 +57,13 @@ export function readCredentialFile(flag: string, file: string): string {
       },
     );
   }
-  return withoutLineEnd(`${flag} ${file}`, decodeCredentials(`${flag} ${file}`, bytes));
-}
-
-/**
- * Decodes UTF-8, or UTF-16 with a byte order mark. Other encodings cannot be identified, so they are accepted only if all
- * undecodable bytes are in comments.
- */
-function decodeCredentials(source: string, bytes: Uint8Array): string {
-  const decoded = decodeText(bytes);
-  const text = decoded ?? new TextDecoder().decode(bytes);
-  const refuse = (problem: string) =>
-    new RaftLiteError("secret-malformed", `${source} ${problem}: save the file in the encoding UTF-8`);
-  const lines = text.split(/\r\n?|\n/).map((line) => line.replace(/(^|\s)#.*/s, ""));
-  if (lines.some((line) => line.includes("\0")))
-    throw refuse("is binary, or UTF-16 without a byte order mark");
-  if (decoded !== null) return text;
-  const at = lines.findIndex((line) => line.includes("\ufffd"));
-  if (at >= 0)
-    throw refuse(`has a character in line ${at + 1} that is in another encoding, such as Windows-1252`);
-  return text;
+  const text = decodeText(bytes);
+  // UTF-16 without a byte order mark can be valid UTF-8, but has zero bytes.
+  if (text !== null && !text.includes("\0")) return withoutLineEnd(`${flag} ${file}`, text);
+  throw new RaftLiteError(
+    "secret-malformed",
+    `${flag} ${file} is not UTF-8 or UTF-16 text with a byte order mark; save it as UTF-8`,
+  );
 }
 
 function withoutLineEnd(source: string, text: string): string {

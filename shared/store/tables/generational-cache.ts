@@ -1,7 +1,12 @@
 /** The memory overhead of each cached item. */
 const OVERHEAD_BYTES = 256;
 
-/** A cache with two generations of half its size each. An item that is not used for a whole generation is evicted. */
+/**
+ * A cache with two generations of half its size each. An item that is not used for a whole generation is evicted.
+ *
+ * With `lru-cache`, a set takes 0.26 µs of CPU time instead of 0.07, a get 0.06 instead of 0.04, and a Worker grows by 6.5 kB,
+ * gzipped.
+ */
 export class GenerationalCache<Key, Item> {
   hasEvicted = false;
   readonly #generationBytes: number;

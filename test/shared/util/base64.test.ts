@@ -3,24 +3,21 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 
 type Base64 = typeof import("../../../shared/util/base64.ts");
 
-/** The base64 implementations that a runtime may offer. The module chooses one when it is loaded. */
+/** Hides the methods of Uint8Array, which the module looks up when it is loaded. */
+function withoutNativeCodec(): void {
+  const bytes = class extends Uint8Array {};
+  Object.assign(bytes, { fromBase64: undefined });
+  Object.assign(bytes.prototype, { toBase64: undefined });
+  vi.stubGlobal("Uint8Array", bytes);
+}
+
 const RUNTIMES: readonly (readonly [name: string, prepare: () => void])[] = [
-  ["Node's Buffer", () => undefined],
-  ["no native encoder", () => vi.stubGlobal("Buffer", undefined)],
+  ["methods of Uint8Array", () => undefined],
+  ["Buffer and atob, as on Node 24", withoutNativeCodec],
   [
-    "methods of Uint8Array",
+    "only btoa and atob, as in older browsers",
     () => {
-      vi.stubGlobal(
-        "Uint8Array",
-        class extends Uint8Array {
-          toBase64(): string {
-            return Buffer.from(this).toString("base64");
-          }
-          static fromBase64(text: string): Uint8Array {
-            return new Uint8Array(Buffer.from(text, "base64"));
-          }
-        },
-      );
+      withoutNativeCodec();
       vi.stubGlobal("Buffer", undefined);
     },
   ],
@@ -47,11 +44,12 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
     );
   });
 
-  test("`viewOfBase64` accepts the same input as fromBase64, and returns the same bytes", async () => {
-    const unit = fc.constantFrom(..."AAAQQRw+/==-_ \n\u0141");
+  test("`fromBase64` accepts exactly the padded texts of the standard alphabet", async () => {
+    const unit = fc.constantFrom(..."AAAQQRw+/===-_  \n\n");
     await fc.assert(
-      fc.property(fc.string({ unit, maxLength: 8 }), (text) => {
-        expect(base64.viewOfBase64(text)?.join()).toBe(base64.fromBase64(text)?.join());
+      fc.property(fc.string({ unit, maxLength: 12 }), (text) => {
+        const isValid = text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text);
+        expect(base64.fromBase64(text) !== null).toBe(isValid);
       }),
       { numRuns: 2000 },
     );

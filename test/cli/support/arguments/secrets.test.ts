@@ -78,12 +78,12 @@ describe.each<[string, (file: string) => unknown]>([
     expectWarned(cause);
   });
 
-  test.each<[Uint8Array, RegExp]>([
-    [Buffer.from(`\xe9${SECRET}`, "latin1"), /line 1 .* Windows-1252: save the file in the encoding UTF-8/],
-    [Buffer.from(SECRET, "utf16le"), /UTF-16 without a byte order mark/],
-    [Buffer.from([0x73, 0xff, 0x00]), /binary/],
-  ])("a credential file with the bytes %j is rejected with the cause", (content, cause) => {
-    expectRefused(() => readFile(saved(content)), cause);
+  test.each([
+    ["Windows-1252", Buffer.from(`\xe9${SECRET}`, "latin1")],
+    ["UTF-16 without a byte order mark", Buffer.from(SECRET, "utf16le")],
+    ["binary", Buffer.from([0x73, 0xff, 0x00])],
+  ])("a credential file that is %s is rejected with the cause", (_, content) => {
+    expectRefused(() => readFile(saved(content)), /not UTF-8 or UTF-16 text .*; save it as UTF-8/);
   });
 
   test.each([`k3,Q;"v9'Lp2+x7/Zr$4mW!a8&Tc`, "c2VjcmV0IHNlY3JldCBzZWNyZXQ="])(
@@ -112,13 +112,8 @@ describe("a list of tokens", () => {
   const readList = (content: string | Uint8Array) =>
     parseTokens("list", readCredentials("--token-file", saved(content)));
 
-  test("a token list in Windows-1252 is accepted if only its comments have accents", () => {
-    const text = `# f\xfcr den Laden\r\nshop ${SECRET} write:shop/ # \x80\r\n`;
-    expect(readList(Buffer.from(text, "latin1"))).toMatchObject([{ secret: SECRET, write: ["shop/"] }]);
-  });
-
   test.each<[string | Uint8Array, RegExp]>([
-    [Buffer.from(`# x\nshop ${SECRET} write:b\xfccher/\n`, "latin1"), /line 2 .* another encoding/],
+    [Buffer.from(`# x\nshop ${SECRET} write:b\xfccher/\n`, "latin1"), /save it as UTF-8/],
     [`admin,${SECRET},all\nshop,${OTHER},write:shop/\nci,x,all\n`, /line 1 .* not commas/],
     [`admin, ${SECRET}, all\n`, /line 1 .* not commas/],
   ])("the token list %j is rejected with the cause", (content, cause) => {
@@ -127,7 +122,7 @@ describe("a list of tokens", () => {
 
   test.each<[string, object[], RegExp]>([
     [`admin "${SECRET}" all\n`, [{ secret: `"${SECRET}"` }], /line 1 .* quotes around/],
-    [`admin ${SECRET}; all # \0\n`, [{ secret: `${SECRET};` }], /line 1 .* semicolon/],
+    [`admin ${SECRET}; all # x\n`, [{ secret: `${SECRET};` }], /line 1 .* semicolon/],
     [`shop ${SECRET} write:a/;read:b/\n`, [{ write: ["a/;read:b/"] }], /field 3 .* semicolon/],
     [`shop ${SECRET} write:"shop/"\n`, [{ write: ['"shop/"'] }], /field 3 .* quotes/],
   ])("the token list %j is parsed as in release 0.3, with a warning", (content, tokens, cause) => {
