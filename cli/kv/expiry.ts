@@ -1,5 +1,5 @@
 import { usageError } from "../../shared/config/usage-error.ts";
-import { expiryDurationMs } from "../../shared/http/expiry-duration.ts";
+import { expiryDurationMs } from "../../shared/http/duration.ts";
 import { isExpireInMs, MIN_EXPIRE_IN_MS } from "../../shared/protocol/expiry.ts";
 
 /** Parses the duration of `--expire-in` or `--ttl`, and returns milliseconds. Throws a usage error. */

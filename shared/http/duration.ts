@@ -6,6 +6,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   s: 1000,
   m: 60_000,
   h: 3_600_000,
+  d: 86_400_000,
 };
 
 /**
@@ -14,7 +15,16 @@ const UNIT_MS: Readonly<Record<string, number>> = {
  */
 export function durationMs(text: string): number | null {
   if (/^\d{1,9}$/.test(text)) return Number(text);
-  if (!/^(\d{1,15}(\.\d{1,18})?([nuµm]?s|m|h))+$/.test(text)) return null;
+  return text.includes("d") ? null : expiryDurationMs(text);
+}
+
+/**
+ * Parses the duration of an expiry: a Consul duration that may also have days of 24 hours (`7d`, `1d12h`). Returns
+ * milliseconds, or null if invalid. A bare number is invalid, because it means seconds to users of etcd and Redis, and
+ * milliseconds in `?wait`.
+ */
+export function expiryDurationMs(text: string): number | null {
+  if (!/^(\d{1,15}(\.\d{1,18})?([nuµm]?s|[mhd]))+$/.test(text)) return null;
   // The split yields alternating amounts and units, as in ["1", "m", "30", "s"].
   const parts = text.split(/([^\d.]+)/);
   let ms = 0;

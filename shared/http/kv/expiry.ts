@@ -1,7 +1,7 @@
 import type { RaftLiteError } from "../../errors.ts";
 import { isExpireInMs, isExpiresAt, MOMENT_RANGE } from "../../protocol/expiry.ts";
 import type { Expiry } from "../../store/commands/operation-rules.ts";
-import { expiryDurationMs } from "../expiry-duration.ts";
+import { expiryDurationMs } from "../duration.ts";
 import { httpError } from "../http-error.ts";
 import { kindOf } from "../json.ts";
 import type { Query } from "../parameters.ts";
