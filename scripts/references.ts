@@ -1,4 +1,5 @@
 import { posix } from "node:path";
+import GithubSlugger from "github-slugger";
 
 /** The files of a checkout, by their paths from its root, with slashes. */
 export interface Checkout {
@@ -71,10 +72,6 @@ function foldersOf(file: string): string[] {
 
 /** Returns the anchors that GitHub generates for a page's headings. */
 function anchorsOf(page: string): string[] {
-  return [...page.replace(FENCED, "").matchAll(/^#+ (.*)/gm)].map(([, heading]) =>
-    heading!
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N} _-]/gu, "")
-      .replaceAll(" ", "-"),
-  );
+  const slugger = new GithubSlugger();
+  return [...page.replace(FENCED, "").matchAll(/^#+ (.*)/gm)].map(([, heading]) => slugger.slug(heading!));
 }

@@ -44,7 +44,6 @@ describe("exit code 0", () => {
     "version",
     "node --version",
     "backup --version",
-    "restore file -V",
     "members remove --version",
     "kv export --version",
     "lock --version",

@@ -1,6 +1,6 @@
 import { EC2 } from "@aws-sdk/client-ec2";
+import leven from "leven";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import { editDistance } from "../../support/arguments/edit-distance.ts";
 
 /**
  * To be called when a region's endpoints were not found. Throws `region-unknown` if AWS does not have the region, and
@@ -14,7 +14,7 @@ export async function requireRegion(region: string): Promise<void> {
   const names = listed.Regions?.map(({ RegionName = "" }) => RegionName) ?? [];
   if (names.includes(region)) return;
   // Suggest a similar name, in case of a typo.
-  const distance = (name: string): number => editDistance(region, name);
+  const distance = (name: string): number => leven(region, name);
   const [meant] = names.filter((name) => distance(name) <= 3).sort((a, b) => distance(a) - distance(b));
   throw new RaftLiteError(
     "region-unknown",

@@ -1,3 +1,4 @@
+import { styleText } from "node:util";
 import { printable } from "../../../shared/text/printable.ts";
 import { LiveView } from "../../start/live-view.ts";
 
@@ -34,7 +35,7 @@ const STILL_RUNNING_AFTER_MS = 10_000;
 export class TaskDisplay {
   readonly #stream: OutputStream;
   readonly #now: () => number;
-  readonly #paint: (text: string, color: keyof typeof COLORS) => string;
+  readonly #paint: (text: string, color: "red" | "dim") => string;
   readonly #view: LiveView | null;
   readonly #timer: NodeJS.Timeout;
   readonly #running = new Set<RunningTask>();
@@ -47,7 +48,7 @@ export class TaskDisplay {
     this.#now = now;
     const isTerminal = stream.isTTY === true && process.env.TERM !== "dumb";
     const hasColors = isTerminal && !process.env.NO_COLOR;
-    this.#paint = (text, color) => (hasColors ? `${COLORS[color]}${text}${PLAIN}` : text);
+    this.#paint = (text, color) => (hasColors ? styleText(color, text, { validateStream: false }) : text);
     this.#view = isTerminal ? new LiveView(stream) : null;
     // Ignore write errors such as EPIPE, so that the command finishes even if the pipe's reader has exited.
     stream.on?.("error", () => {});
@@ -139,9 +140,6 @@ export class TaskDisplay {
     return elapsedText(this.#now() - running.startedAt).padStart(TIME_WIDTH);
   }
 }
-
-const COLORS = { red: "\u001b[31m", dim: "\u001b[2m" };
-const PLAIN = "\u001b[0m";
 
 function describe({ title, detail }: RunningTask): string {
   return printable(detail === "" ? title : `${title} (${detail})`);

@@ -125,7 +125,10 @@ function markdownTable([head = [], ...rows]: readonly (readonly string[])[]): st
   return [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
 }
 
-/** Returns the anchor that GitHub and editors derive from a Markdown heading. */
+/**
+ * Returns the anchor that GitHub and editors derive from one of the report's headings. `github-slugger` would add 8 kB to the
+ * package.
+ */
 function anchorOf(heading: string): string {
   return heading
     .toLowerCase()

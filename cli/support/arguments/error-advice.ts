@@ -2,8 +2,8 @@ import type { Command } from "commander";
 import { ClientError } from "../../../shared/client/errors.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { fieldsOf } from "../../../shared/util/json.ts";
+import { hasOption } from "./command-tree.ts";
 import { tokenAdvice } from "./secrets.ts";
-import { hasOption } from "./typed-line.ts";
 
 /** Rewords the error of a command that calls a cluster, so that it names the flag that helps. Returns other errors as they are. */
 export function withFlagAdvice(error: unknown, command: Command): unknown {

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { pathOf } from "./typed-line.ts";
+import { pathOf } from "./command-tree.ts";
 
 /**
  * Example commands for the help. A subcommand's help shows the examples that begin with its name. The top-level help shows

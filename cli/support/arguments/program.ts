@@ -4,20 +4,20 @@ import { isUsageError, usageError } from "../../../shared/config/usage-error.ts"
 import { RELEASE } from "../../../shared/release.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { isSupervised } from "../process/supervision.ts";
-import { print, printError } from "../terminal/output.ts";
+import { printError, tell } from "../terminal/output.ts";
 import { commandLine } from "../terminal/shell-text.ts";
+import { hasOption, pathOf, takes, withSubcommands } from "./command-tree.ts";
 import { withFlagAdvice } from "./error-advice.ts";
 import { examplesOf } from "./examples.ts";
 import { warnOfMisspeltVariables } from "./misspelt-variables.ts";
 import { checkPaths } from "./path-arguments.ts";
-import type { TypedLine } from "./typed-line.ts";
-import { HELP_FLAGS, hasOption, pathOf, readLine, takes } from "./typed-line.ts";
-import { joinPeerWords } from "./typed-words.ts";
+import { isFlag, joinPeerWords, withHyphens } from "./typed-words.ts";
 import { meantBy } from "./usual-words.ts";
 
 const WRONG_USAGE = 2;
 /** How long to wait for output to drain before the process exits. Writes to pipes are asynchronous. */
 const FLUSH_WITHIN_MS = 500;
+const HELP_FLAGS = ["-h", "--help"];
 const HYPHEN_ADVICE = "put -- before an argument that begins with a hyphen";
 /** The flags with which the programs of other stores choose a server, as commander quotes them. */
 const ADDRESS_FLAG = /'--?(endpoints?|http-addr|addr|address|host|port|server|nodes?)(=.*)?'/;
@@ -48,66 +48,76 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
     .enablePositionalOptions()
     .commandsGroup("Help:")
     .helpCommand(true);
-  // The paths of a supervised child come from its parent, which has checked them.
-  if (!isSupervised()) program.hook("preAction", (_, command) => checkPaths(command));
   const typed = commandLine([]);
   for (const command of commands) program.addCommand(command);
-  const line = readLine(program, argv);
-  for (const command of withSubcommands(program)) {
+  const all = withSubcommands(program);
+  const flags = all.flatMap(({ options }) => options).flatMap(({ short, long }) => [short, long]);
+  const words = withHyphens(argv, [...flags, ...HELP_FLAGS]);
+  program.hook("preAction", (_, command) => {
+    // The paths of a supervised child come from its parent, which has checked them.
+    if (!isSupervised()) checkPaths(command);
+    if (command.name() === "lock") warnOfLateFlag(command, words);
+  });
+  let innermost = program;
+  for (const command of all) {
     command
-      .addHelpText("after", (help) => examplesOf(help.command))
+      .hook("preSubcommand", (_, subcommand) => {
+        innermost = subcommand;
+        // A supervised child does not warn, because its parent has the same environment and has already warned.
+        if (!isSupervised()) warnOfMisspeltVariables(subcommand);
+      })
+      .addHelpText("before", () => refuseAmbiguousHelp(command))
+      .addHelpText("after", () => examplesOf(command))
       .exitOverride()
-      .configureOutput({ outputError: (text, write) => write(errorText(withAdvice(text, line, typed))) })
+      .configureOutput({ outputError: (text, write) => write(errorText(withAdvice(text, command, typed))) })
       .showHelpAfterError(helpHint(command, typed));
   }
   try {
-    // A supervised child does not warn, because its parent has the same environment and has already warned.
-    if (!isSupervised()) warnOfMisspeltVariables(line.command);
-    checkFlags(line);
-    await program.parseAsync(asksForVersion(line) ? ["--version"] : joinPeerWords(line.words), {
+    await program.parseAsync(asksForVersion(words, all) ? ["--version"] : joinPeerWords(words), {
       from: "user",
     });
     return Number(process.exitCode ?? 0);
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : WRONG_USAGE;
-    printError(withFlagAdvice(error, line.command));
+    printError(withFlagAdvice(error, innermost));
     if (!isUsageError(error)) return 1;
-    process.stderr.write(`${helpHint(line.command, typed)}\n`);
+    process.stderr.write(`${helpHint(innermost, typed)}\n`);
     return WRONG_USAGE;
   }
 }
 
 /**
- * Whether the command line requests the version. The flag does not count where it may be meant as an argument: beside a value
- * or a program, as in `kv put KEY --version`, and as `-V` in place of a key. Printing the version would exit with 0, and a
- * script would assume success.
+ * Whether the command line requests the version. The flag counts only directly after a command's name. After
+ * `kv put KEY --version`, printing the version would exit with 0, and a script would assume success.
  */
-function asksForVersion({ command, words, operands, flags }: TypedLine): boolean {
+function asksForVersion(words: readonly string[], commands: readonly Command[]): boolean {
   if (words[0] === "version" || words[0] === "-v") return true;
-  if (operands.length > 0 && takes(command, "value", "command")) return false;
-  const names = takes(command, "key", "prefix") ? ["--version"] : ["--version", "-V"];
-  return flags.some(({ name }) => names.includes(name) && words.includes(name));
+  return commands.some((command) => [...pathOf(command), "--version"].join(" ") === words.join(" "));
 }
 
 /**
- * Throws a usage error for a flag that may be meant as an argument. After `kv put KEY -h`, printing the help would exit
- * with 0, and a script would assume that the value was stored.
+ * Throws a usage error for a help flag that may be meant as an argument. After `kv put KEY -h`, printing the help would exit
+ * with 0, and a script would assume that the value was stored. Otherwise adds no text to the help.
  */
-function checkFlags({ command, operands, flags }: TypedLine): void {
-  const help = flags.find(({ name }) => HELP_FLAGS.includes(name));
-  if (help !== undefined && operands.length > 0 && takes(command, "value", "command"))
-    throw usageError(
-      `nothing was done because ${help.name} could be a flag or an argument; ${HYPHEN_ADVICE}`,
-    );
-  // In `lock NAME PROGRAM --ttl 5s`, the flag goes to `lock`. Scripts rely on that, but it may be meant for the program.
-  const late = command.name() === "lock" ? flags.find(({ after }) => after > 1) : undefined;
-  if (late !== undefined && command.options.some(({ long }) => long === late.name))
-    print(
-      [
-        `raft-lite: ${late.name} is treated as a flag of the lock command; ` +
-          "to pass it to your program, put -- before the program",
-      ],
-      process.stderr,
+function refuseAmbiguousHelp(command: Command): "" {
+  if (!takes(command, "value", "command") || command.args.every(isFlag)) return "";
+  const flag = command.args.find((word) => HELP_FLAGS.includes(word));
+  throw usageError(`nothing was done because ${flag} could be a flag or an argument; ${HYPHEN_ADVICE}`);
+}
+
+/** In `lock NAME PROGRAM --ttl 5s`, the flag goes to `lock`. Scripts rely on that, but it may be meant for the program. */
+function warnOfLateFlag(
+  { args: [name = "", program = ""], options }: Command,
+  words: readonly string[],
+): void {
+  const own = words.includes("--") ? words.slice(0, words.indexOf("--")) : words;
+  const at = own.indexOf(program, own.indexOf(name, 1) + 1);
+  const late = options.find(
+    ({ long }) => at >= 0 && own.slice(at).some((word) => word.split("=")[0] === long),
+  );
+  if (late !== undefined)
+    tell(
+      `${late.long} is treated as a flag of the lock command; to pass it to your program, put -- before the program`,
     );
 }
 
@@ -115,11 +125,10 @@ function checkFlags({ command, operands, flags }: TypedLine): void {
  * Adds advice to an error of commander. If the user typed a command known from other stores, such as `ls`, the equivalent
  * (`kv list`) replaces commander's spelling suggestion.
  */
-function withAdvice(text: string, line: TypedLine, program: string): string {
-  const meant = meantBy(line);
+function withAdvice(text: string, command: Command, program: string): string {
+  const meant = meantBy(command);
   if (meant !== undefined)
     return `${text.replace(/\(Did you mean .*\n$/, "")}(Did you mean ${program} ${meant}?)\n`;
-  const { command } = line;
   if (text.includes("too many arguments") && takes(command, "value"))
     return `${text}(put quotes around a value that contains spaces)\n`;
   if (/missing required argument|too many arguments/.test(text))
@@ -145,10 +154,6 @@ function errorText(text: string): string {
     )
     .split("\n");
   return lines.map(printable).join("\n");
-}
-
-function withSubcommands(command: Command): Command[] {
-  return [command, ...command.commands.flatMap(withSubcommands)];
 }
 
 /** Returns the line that follows a usage error. `program` is how the user invokes this program. */

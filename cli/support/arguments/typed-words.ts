@@ -23,14 +23,21 @@ export function joinPeerWords(argv: readonly string[]): string[] {
 /** The typographic dashes that word processors substitute for hyphens. */
 const DASHES = /^[\u2010-\u2015\u2212]+-?(?=[a-z])/;
 
-/** Returns the arguments with the typographic dashes of flags changed back to hyphens. */
-export function withHyphens(argv: readonly string[]): string[] {
+/**
+ * Changes the typographic dashes of known `flags` back to hyphens. Commander would take such a flag for an argument:
+ * `command SET x=5 –url URL`, pasted from a PDF, would store the flag and its URL in the default cluster.
+ */
+export function withHyphens(argv: readonly string[], flags: readonly (string | undefined)[]): string[] {
   const end = argv.indexOf("--");
-  return argv.map((word, at) =>
-    end >= 0 && at > end
-      ? word
-      : word.replace(DASHES, (dashes) => (word.length - dashes.length > 1 ? "--" : "-")),
-  );
+  return argv.map((word, at) => {
+    const flag = word.replace(DASHES, (dashes) => (word.length - dashes.length > 1 ? "--" : "-"));
+    return (end < 0 || at < end) && flags.includes(flag.split("=")[0]) ? flag : word;
+  });
+}
+
+/** Whether a word is a flag, and not an argument such as a negative number. */
+export function isFlag(word: string): boolean {
+  return /^-[^\d.]/.test(word);
 }
 
 /** Removes quotes that the shell has not removed: typographic quotes, and ' in cmd.exe. */

@@ -1,9 +1,10 @@
-import type { TypedLine } from "./typed-line.ts";
-import { pathOf } from "./typed-line.ts";
+import type { Command } from "commander";
+import { pathOf } from "./command-tree.ts";
+import { isFlag } from "./typed-words.ts";
 
 /**
  * Maps commands that users know from other stores to the equivalent `raft-lite` command, for suggestions. Exact synonyms are
- * defined as commander aliases instead.
+ * defined as commander aliases instead. Commander itself suggests only similar spellings.
  */
 const USUAL: readonly (readonly [typed: RegExp, meant: string])[] = [
   [/^(get|(kv )?(read|cat|show))$/, "kv get KEY"],
@@ -48,8 +49,10 @@ const USUAL: readonly (readonly [typed: RegExp, meant: string])[] = [
 ];
 
 /** Returns the command that the user probably meant by an invalid command line, without the program's name. */
-export function meantBy({ command, operands, flags }: TypedLine): string | undefined {
-  const ends = [operands.slice(0, 2), operands.slice(0, 1), ...flags.map(({ name }) => [name])];
+export function meantBy(command: Command): string | undefined {
+  const operands = command.args.filter((word) => !isFlag(word));
+  const flags = command.args.filter(isFlag).map((flag) => flag.split("=", 1));
+  const ends = [operands.slice(0, 2), operands.slice(0, 1), ...flags];
   const lines = ends.map((end) => [...pathOf(command), ...end].join(" ").toLowerCase());
   return lines.flatMap((line) => USUAL.filter(([typed]) => typed.test(line)))[0]?.[1];
 }

@@ -122,10 +122,10 @@ export function testContents(project: () => Project): void {
     expect(read("dist/commonjs/THIRD-PARTY-LICENSES")).toMatch(/^srvx \d/);
   });
 
-  test("the package has three dependencies and no transitive ones", () => {
+  test("the package has four dependencies and no transitive ones", () => {
     const packages = globSync("node_modules/*", { cwd: project().directory })
       .map((path) => relative("node_modules", path))
       .sort();
-    expect(packages).toEqual(["commander", "itty-router", "raft-lite", "srvx"]);
+    expect(packages).toEqual(["commander", "itty-router", "leven", "raft-lite", "srvx"]);
   });
 }

@@ -84,12 +84,12 @@ describe("the EC2 bundle's archive", () => {
   plainTest("the EC2 bundle includes the licence of every bundled package", () => {
     const licences = readFileSync(join(release, "THIRD-PARTY-LICENSES"), "utf8");
     expect(licences.match(/^[@\w./-]+ \d+\.\d+\.\d+$/gm)).toEqual(
-      ["commander", "itty-router", "srvx"].map((name) => {
+      ["commander", "itty-router", "leven", "srvx"].map((name) => {
         const file = join(CHECKOUT, "node_modules", name, "package.json");
         return `${name} ${(JSON.parse(readFileSync(file, "utf8")) as { version: string }).version}`;
       }),
     );
-    expect(licences.match(/Permission is hereby granted/g)).toHaveLength(3);
+    expect(licences.match(/Permission is hereby granted/g)).toHaveLength(4);
   });
 });
 

@@ -164,7 +164,7 @@ describe("progress on a terminal", () => {
     vi.stubEnv("NO_COLOR", value);
     const { progress, text } = display({ isTTY: true });
     await progress.task("create A", () => Promise.reject(new Error("no"))).catch(() => {});
-    expect(text().includes("\u001b[31mFAILED: create A\u001b[0m")).toBe(isColored);
+    expect(text().includes("\u001b[31mFAILED: create A\u001b[39m")).toBe(isColored);
   });
 });
 

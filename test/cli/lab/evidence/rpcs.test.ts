@@ -22,7 +22,7 @@ describe("parsing HTTP messages", () => {
 
   test.each([1, 7, STREAM.length])("HTTP messages are parsed from chunks of %i bytes", (size) => {
     const bodies: string[] = [];
-    const reader = new HttpReader(({ body }) => bodies.push(body));
+    const reader = new HttpReader("RESPONSE", ({ body }) => bodies.push(body));
     for (let at = 0; at < STREAM.length; at += size) reader.push(STREAM.subarray(at, at + size));
     expect(bodies).toEqual(["→", "abc", ""]);
     reader.end();
@@ -32,7 +32,7 @@ describe("parsing HTTP messages", () => {
   test.each(['{"type":"vote"}\n', "\0\0\0\x05hello", "HTTP/1.1 101 Switching\r\n\r\n"])(
     "the lab's HTTP parser stops parsing at the non-HTTP input %j",
     (bytes) => {
-      const reader = new HttpReader(() => expect.unreachable());
+      const reader = new HttpReader("RESPONSE", () => expect.unreachable());
       reader.push(Buffer.from(bytes));
       expect(reader.hasGivenUp).toBe(true);
     },

@@ -54,10 +54,10 @@ test.each([
   ]);
 });
 
-test("a subcommand warns of misspelt variables of its parent command", () => {
-  expect(warnings({ RAFT_ADRESS: "a:1" }, kvCommand().commands[0]!)).toEqual([
-    expect.stringContaining("RAFT_ADDRESS?"),
-  ]);
+test("a command warns of a misspelt variable, and its subcommand does not repeat the warning", () => {
+  const [kv, variables] = [kvCommand(), { RAFT_ADRESS: "a:1" }];
+  expect(warnings(variables, kv)).toEqual([expect.stringContaining("RAFT_ADDRESS?")]);
+  expect(warnings(variables, kv.commands[0]!)).toEqual([]);
 });
 
 test("documented variables and those of other programs cause no warning", () => {

@@ -9,9 +9,11 @@ test.each([
   ["node –-data-dir=x —peers=h:1", "node --data-dir=x --peers=h:1"],
   ["verify –h", "verify -h"],
   ["node --id A -- –x", "node --id A -- –x"],
+  ["kv put –word —value", "kv put –word —value"],
   ["command SET x=a–b –", "command SET x=a–b –"],
 ])("Unicode dashes from copy and paste are normalised in the arguments %s", (typed, meant) => {
-  expect(withHyphens(typed.split(" ")).join(" ")).toBe(meant);
+  const flags = ["--id", "--port", "--data-dir", "--peers", "-h", "-x"];
+  expect(withHyphens(typed.split(" "), flags).join(" ")).toBe(meant);
 });
 
 test.each([

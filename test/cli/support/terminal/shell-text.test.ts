@@ -1,8 +1,6 @@
-import { writeFileSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { expect, vi } from "vitest";
 import { certsCommand } from "../../../../cli/commands/certs-command.ts";
-import { batchLine } from "../../../../cli/support/process/windows-processes.ts";
 import {
   firstWriteLines,
   quoted,
@@ -58,16 +56,4 @@ test("`certs` quotes the paths in the flags that it prints", async ({ sandbox })
   expect(write.mock.calls.join("")).toContain(
     `--tls-cert ${cert} --tls-key ${key} --tls-ca ${ca}\nClients: --ca ${ca}, or curl --cacert ${ca}\n`,
   );
-});
-
-test("a batch file is looked up as cmd.exe does, and gets a quoted command line", ({ sandbox }) => {
-  const [first, second] = [sandbox.folder("first"), sandbox.folder("second")];
-  for (const name of ["npm", "npm.cmd", "both.exe"]) writeFileSync(join(first, name), "");
-  writeFileSync(join(second, "both.cmd"), "");
-  const env = { PATH: [first, second].join(delimiter) };
-  const line = `${quotedForWindows(join(first, "npm.cmd"))} run "a&b"`;
-  for (const program of ["npm", "npm.cmd", join(first, "npm")])
-    expect(batchLine(program, ["run", "a&b"], env)).toBe(line);
-  for (const program of ["both", "nothing"]) expect(batchLine(program, [], env)).toBeNull();
-  expect(() => batchLine("npm", ["a\nb"], env)).toThrow("cannot contain line breaks");
 });

@@ -15,6 +15,7 @@ const PARTS = [
   "package.json",
   "node_modules/commander",
   "node_modules/itty-router",
+  "node_modules/leven",
   "node_modules/srvx",
 ];
 

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CHECKOUT } from "../../../support/process/sandbox.ts";
 import type { Wine } from "./wine.ts";
-import { DOWNLOADS, fetchPackage, onDriveZ } from "./wine.ts";
+import { DOWNLOADS, fetchPackage, onDriveZ, WITH_TASKKILL } from "./wine.ts";
 
 /** The native packages that Vitest, its configuration and the quick tests load. `npm ci` installs only those for Linux. */
 const NATIVE_PACKAGES = [
@@ -23,7 +23,7 @@ export function prepareForVitest(wine: Wine): NodeJS.ProcessEnv {
   const setTemp = `process.env.TEMP = ${JSON.stringify(wine.shortNamedFolder("temporary files"))};\n`;
   writeFileSync(join(wine.driveC, "preload.cjs"), WITHOUT_KEEP_ALIVE + setTemp);
   return {
-    NODE_OPTIONS: "--require C:/preload.cjs",
+    NODE_OPTIONS: `${WITH_TASKKILL} --require C:/preload.cjs`,
     NODE_PATH: fetchNativePackages().map(onDriveZ).join(";"),
     TEST_WINE: "1",
     // Tests that cannot apply to Windows skip themselves, and the builds of the outer run are for Linux.

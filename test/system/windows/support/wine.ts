@@ -1,5 +1,14 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { findTool } from "../../../support/process/find-tool.ts";
@@ -21,6 +30,8 @@ export function onDriveZ(path: string): string {
 
 const BIN = onDriveZ(join(CHECKOUT, "bin/raft-lite.js"));
 
+export const WITH_TASKKILL = "--require C:/taskkill.cjs";
+
 /** A Windows installation of its own, with Node on its PATH. */
 export class Wine {
   readonly #prefix = mkdtempSync(join(tmpdir(), "raft-lite-wine-"));
@@ -32,6 +43,7 @@ export class Wine {
     // Keep Wine from offering to download .NET and a browser engine, and from adding entries to the user's menus.
     WINEDLLOVERRIDES: "mscoree,mshtml,winemenubuilder.exe=",
     LC_ALL: "C.UTF-8",
+    NODE_OPTIONS: WITH_TASKKILL,
   };
   /** Shown when a test fails, because the programs hang if the server crashes. */
   readonly #serverLog = join(this.#prefix, "wineserver.log");
@@ -45,6 +57,7 @@ export class Wine {
     this.#tool("wineboot", "--init");
     this.#tool("winecfg", "-v", "win10");
     installNode(this.#node);
+    copyFileSync(join(import.meta.dirname, "taskkill.cjs"), join(this.driveC, "taskkill.cjs"));
   }
 
   /** Ends all processes of this installation, and no others. */
