@@ -14,20 +14,6 @@ export function capitalized(text: string): string {
   return text.replace(/^./, (first) => first.toUpperCase());
 }
 
-/** Each unit, its length, and the duration from which it is used. */
-const UNITS = [
-  ["d", 86_400_000, 2 * 86_400_000],
-  ["h", 3_600_000, 2 * 3_600_000],
-  ["min", 60_000, 2 * 60_000],
-  ["s", 1000, 1000],
-] as const;
-
-/** Formats a duration as `250 ms`, `1.5 s`, `90 s` or `2.5 min`. */
-export function duration(ms: number): string {
-  const [unit, length] = UNITS.find(([, , from]) => ms >= from) ?? [];
-  return length === undefined ? `${Math.round(ms)} ms` : `${Number((ms / length).toFixed(1))} ${unit}`;
-}
-
 export function clockTime(time: number): string {
   const digits = "2-digit";
   return new Date(time).toLocaleTimeString("en-GB", {

@@ -1,6 +1,7 @@
+import { durationText } from "../../../shared/text/duration-text.ts";
 import { LabViolation, LeftOut } from "../../lab/evidence/rules.ts";
 import type { Sample } from "../../lab/evidence/status.ts";
-import { duration, inTerm, shortened } from "../../lab/evidence/words.ts";
+import { inTerm, shortened } from "../../lab/evidence/words.ts";
 import { election, followerFailure, leaderFailure, reads, replication } from "../../lab/scenarios/crashes.ts";
 import { candidacy, electionText } from "../../lab/scenarios/election-story.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
@@ -91,7 +92,7 @@ const crashLeader: InstanceScenario = {
     const gapMs = between(killed, elected);
     const sentences = [
       `${old.id}, the leader${inTerm(old.term)}, was stopped with kill -9.`,
-      `${gapMs === null ? "" : `There was no leader for ${duration(gapMs)}. `}${electionOf(lines, winner, voters)}`,
+      `${gapMs === null ? "" : `There was no leader for ${durationText(gapMs)}. `}${electionOf(lines, winner, voters)}`,
       `${committedText(lines, write)}${wasAlone ? ": two of three nodes are enough" : ""}.`,
       `${returnText(lines, old.id, write)} ${agreement(cluster, isShown)}`,
     ];
@@ -198,7 +199,7 @@ function committedText(
     own.findLast(({ text }) => new RegExp(`Append log entry ${loggedPattern(command)}$`).test(text)),
     own.find(({ text }) => text.endsWith(`Entry committed (index=${index})`)),
   );
-  const took = tookMs === null ? "" : `, ${duration(tookMs)} after appending it`;
+  const took = tookMs === null ? "" : `, ${durationText(tookMs)} after appending it`;
   return `The leader ${leader} committed ${command} at index ${index}${inTerm(term)}${took}`;
 }
 
@@ -208,7 +209,7 @@ function returnText(lines: readonly InstanceLogLine[], id: string, { command }: 
     own.findLast(isStart),
     own.findLast(({ text }) => new RegExp(`\\] Apply (.* )?${loggedPattern(command)}$`).test(text)),
   );
-  return `${id} was restarted and ${tookMs === null ? "caught up" : `applied ${command} within ${duration(tookMs)} of opening its port`}.`;
+  return `${id} was restarted and ${tookMs === null ? "caught up" : `applied ${command} within ${durationText(tookMs)} of opening its port`}.`;
 }
 
 function agreement({ writes }: InstanceCluster, isShown: boolean): string {

@@ -1,7 +1,8 @@
+import { durationText } from "../../../shared/text/duration-text.ts";
 import type { LabCluster } from "../cluster/cluster.ts";
 import { LabViolation, LeftOut } from "../evidence/rules.ts";
 import type { Sample } from "../evidence/status.ts";
-import { duration, inTerm, logText } from "../evidence/words.ts";
+import { inTerm, logText } from "../evidence/words.ts";
 import { IDS } from "../harness/harness.ts";
 import { electedAt, electionStory } from "./election-story.ts";
 import { foundCluster } from "./first-election.ts";
@@ -24,7 +25,7 @@ export const election: Scenario = {
     const startedMs = cluster.now;
     const leader = await foundCluster(cluster);
     yield await electionStory(cluster, leader);
-    yield `It became leader ${duration(electedAt(cluster, leader) - startedMs)} after startup. ${othersThan(leader.id).join(" and ")} remain followers while they receive its heartbeats.`;
+    yield `It became leader ${durationText(electedAt(cluster, leader) - startedMs)} after startup. ${othersThan(leader.id).join(" and ")} remain followers while they receive its heartbeats.`;
   },
 };
 
@@ -35,7 +36,7 @@ export const replication: Scenario = {
   withoutWrites: "Does the leader accept a command?",
   async *run(cluster) {
     const { command, leader, tookMs, answer } = await cluster.neededWrite("x", 5);
-    yield `${leader.id} accepted ${command} at POST ${cluster.findings.sender.route}${inTerm(leader.term)} and acknowledged it after ${duration(tookMs)}. A leader appends a write, sends it to the followers with AppendEntries, and commits it once a majority has it.`;
+    yield `${leader.id} accepted ${command} at POST ${cluster.findings.sender.route}${inTerm(leader.term)} and acknowledged it after ${durationText(tookMs)}. A leader appends a write, sends it to the followers with AppendEntries, and commits it once a majority has it.`;
     yield `${leader.id} responded with ${answer}.`;
     yield agreement(cluster, await cluster.converge());
     requireSeenWrites(cluster);
@@ -54,7 +55,7 @@ export const leaderFailure: Scenario = {
     yield `The lab killed ${old.id}, the leader${inTerm(old.term)}.`;
     const leader = await cluster.leader();
     cluster.electionTook(electedAt(cluster, leader) - crashedMs);
-    yield `There was no leader for ${duration(cluster.findings.electionMs)}. ${await electionStory(cluster, leader, old.id)}`;
+    yield `There was no leader for ${durationText(cluster.findings.electionMs)}. ${await electionStory(cluster, leader, old.id)}`;
     yield DECIDED;
     const write = await cluster.write("y", 10);
     await cluster.converge();
@@ -102,7 +103,7 @@ export const followerFailure: Scenario = {
     const startedMs = cluster.now;
     await comeBack(cluster, program, follower);
     requireSeenWrites(cluster);
-    const later = `${duration(cluster.now - startedMs)} later`;
+    const later = `${durationText(cluster.now - startedMs)} later`;
     yield write
       ? `${follower} was restarted and had caught up ${later}. A leader keeps retrying a follower and sends every entry after the last one they have in common.`
       : `${follower} was restarted and was following the leader ${later}.`;

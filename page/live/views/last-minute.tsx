@@ -1,6 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
+import { durationText } from "../../../shared/text/duration-text.ts";
 import { termClass } from "../../views/term-class.ts";
-import { clockTime, duration } from "../../words.ts";
+import { clockTime } from "../../words.ts";
 import type { Period, SeenHistory } from "../seen-history.ts";
 import { HISTORY_MS } from "../seen-history.ts";
 
@@ -33,7 +34,7 @@ export function LastMinute({
   const unseen = (period: Period) => bar(period, "unseen", "Not seen");
   const periods = history.leadership(ids, now);
   const gap = periods.findLast(({ isLed }) => isLed === false);
-  const lengthOf = ({ from, to }: Period) => duration(to - from);
+  const lengthOf = ({ from, to }: Period) => durationText(to - from);
   return (
     <section class="history panel" aria-labelledby="history">
       <div class="legend">

@@ -1,3 +1,5 @@
+import { durationText } from "../../text/duration-text.ts";
+
 /**
  * If the log's newest timestamp is ahead of the wall clock by more than this, some clock is or was wrong. NTP keeps clocks
  * much closer.
@@ -51,10 +53,4 @@ export function clockWarning(logTime: number, wallTime: number): string | null {
     `the log's time is ${durationText(aheadMs)} ahead of this node's clock: either this clock is behind, or a leader's clock was ahead. ` +
     "Commands are timestamped with the log's time, which advances at half speed until the leader's clock catches up"
   );
-}
-
-function durationText(ms: number): string {
-  if (ms >= 2 * 86_400_000) return `${Math.round(ms / 86_400_000)} days`;
-  if (ms >= 2 * 3_600_000) return `${Math.round(ms / 3_600_000)} hours`;
-  return ms >= 120_000 ? `${Math.round(ms / 60_000)} minutes` : `${Math.round(ms / 1000)} s`;
 }

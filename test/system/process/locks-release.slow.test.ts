@@ -50,7 +50,7 @@ test("`lock` and `locks` say how to free the lock of a killed holder, also after
   waiter.signal("SIGTERM");
 
   const refused = await release("deploy");
-  expect(refused).toMatchObject(said(1, "lock-delay of 60 s is shorter than its TTL of 3600 s"));
+  expect(refused).toMatchObject(said(1, "lock-delay of 60 s is shorter than its TTL of 60 min"));
   expect(refused.stderr).toContain(`--session ${session} --force`);
   expect(await release("deploy", "--force")).toMatchObject(said(0, "after its lock-delay of 60 s"));
   expect(await release("deploy")).toMatchObject(said(3, "its lock-delay is still in effect"));
@@ -80,6 +80,6 @@ test("`locks release` warns of a session without a TTL", async () => {
     `locks release --session ${session} -- -endless`,
   );
   const ended = await release("--", "-endless");
-  expect(ended).toMatchObject(said(0, "is free now because its lock-delay is 0 s"));
+  expect(ended).toMatchObject(said(0, "is free now because its lock-delay is 0 ms"));
   expect(ended.stderr).toContain("no TTL");
 });
