@@ -16,7 +16,8 @@ function treeOf(root) {
   closeSync(output);
   const tree = [];
   // The output may be UTF-16.
-  for (const [, parent, pid] of readFileSync(file, "latin1").replaceAll("\0", "").matchAll(/^(\d+) +(\d+)/gm))
+  const listing = readFileSync(file, "latin1").replaceAll("\0", "");
+  for (const [, parent, pid] of listing.matchAll(/^(\d+) +(\d+)/gm))
     if (pid === root || tree.includes(parent)) tree.push(pid);
   return tree;
 }
