@@ -13,7 +13,7 @@ export interface IndexContext extends Pick<HttpContext, "store"> {
  * Returns the index of the last applied write, and at least that of the entry that bootstrapped the cluster, which no write
  * has. It is never 0, because a query with index 0 does not block and a Consul client would poll without a pause.
  *
- * After a restore from a backup it is above all indexes of the old cluster. Blocking queries with an old index then return
+ * After a restore from a backup it is above all indexes of the old cluster. Blocking reads with an old index then return
  * at once, as they must: their clients may have seen changes that the backup lacks.
  */
 export function currentIndex({ store, node }: IndexContext): number {
@@ -43,8 +43,8 @@ export function readMoment(
 }
 
 /**
- * Returns the X-Consul-Index for a read's response, which the client passes to its next blocking query. The data that was
- * read did not change between this index and `moment`, so that query misses no change. Where possible, writes to other keys
+ * Returns the X-Consul-Index for a read's response, which the client passes to its next blocking read. The data that was
+ * read did not change between this index and `moment`, so that read misses no change. Where possible, writes to other keys
  * do not move the index.
  */
 export function readIndex({ node }: IndexContext, asked: ReadRequest, moment: ReadMoment): number {

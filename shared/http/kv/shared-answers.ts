@@ -125,7 +125,7 @@ export class SharedAnswers {
 
   /**
    * Whether a cached answer is fresh enough for a client that needs all changes up to index `needed`. Missing a later change
-   * is harmless: the response carries the answer's older index, so the client's next blocking query returns that change.
+   * is harmless: the response carries the answer's older index, so the client's next blocking read returns that change.
    */
   #serves(answer: Answer, asked: ReadRequest, needed: number): boolean {
     const { store } = this.#context;

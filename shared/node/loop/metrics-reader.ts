@@ -40,7 +40,7 @@ export class MetricsReader {
   /** The caller supplies `isHealthy`, because `health` reads the log, which a snapshot may have replaced. */
   read(isHealthy: boolean): readonly Metric[] {
     const { applier, log, reporter, slowDisk, view } = this.#context;
-    const { commands, reads, blockingQueries } = this.#clients;
+    const { commands, reads, blockingReads } = this.#clients;
     const { counters } = reporter;
     return [
       gauge("term", "Current term.", view.term),
@@ -54,7 +54,7 @@ export class MetricsReader {
       gauge("applied_index", "Raft index up to which entries are applied.", applier.applied),
       gauge("waiting_commands", "Pending client commands on this node.", commands.count),
       gauge("waiting_reads", "Pending linearizable reads on this node.", reads.count),
-      gauge("waiting_for_change", "Clients waiting for a change on this node.", blockingQueries.count),
+      gauge("waiting_for_change", "Clients waiting for a change on this node.", blockingReads.count),
       gauge("boot", "Number of times a node has started with this data directory.", log.boot),
       gauge(
         "level",
@@ -72,8 +72,8 @@ export class MetricsReader {
       counter("elections_total", "Elections started by this node.", counters.elections),
       counter("commands_total", "Client commands accepted by this node.", counters.commands),
       counter("reads_total", "Linearizable reads accepted from clients by this node.", counters.reads),
-      counter("waits_total", "Blocking queries started on this node.", blockingQueries.counters.started),
-      counter("waits_woken_total", "Blocking queries woken by a change.", blockingQueries.counters.woken),
+      counter("waits_total", "Blocking queries started on this node.", blockingReads.counters.started),
+      counter("waits_woken_total", "Blocking queries woken by a change.", blockingReads.counters.woken),
       counter("messages_total", "Messages received from other nodes.", counters.messages),
       counter("truncations_total", "Log truncations caused by conflicting entries.", counters.truncations),
       counter("write_groups_total", "Transactions written and synced.", this.#groupCommit.groups),

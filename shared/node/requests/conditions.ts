@@ -65,7 +65,7 @@ export const CHECKS = {
    */
   request: ["stopping", "quarantined", "unfit-program"],
   /**
-   * Checked for a new blocking query. The wait itself returns no data, and the reads before and after it have their own
+   * Checked for a new blocking read. The wait itself returns no data, and the reads before and after it have their own
    * checks.
    */
   wait: ["stopping"],

@@ -19,7 +19,7 @@ const MIN_SHARE = 1 / 64;
 /**
  * Removes tombstones, the rows of deleted keys, so that the table's size follows the number of present keys.
  *
- * Blocking queries need tombstones to see that a key was deleted after their index. A query with an index below `upTo` could
+ * Blocking reads need tombstones to see that a key was deleted after their index. A read with an index below `upTo` could
  * miss a removed tombstone, so it returns at once, with an index of at least `upTo`. The node knows every deletion after
  * that index. This holds on each node by itself, so nodes remove tombstones independently, and a client may still switch
  * between them.

@@ -131,12 +131,12 @@ describe("failures", () => {
     await pass(1_000);
     expect(texts(watch.seen)).toEqual(["1"]);
     await pass(120_000);
-    // The frozen node gets no blocking query. The watch stays with the node that responds.
+    // The frozen node gets no blocking read. The watch stays with the node that responds.
     expect(network.asked.filter((node) => node === network.asked[0])).toHaveLength(1);
     await watch.stop();
   });
 
-  test("a watch that fails over to a frozen node sends it no blocking query", async () => {
+  test("a watch that fails over to a frozen node sends it no blocking read", async () => {
     const store = new OneKey();
     store.set("1");
     let failed: string | null = null;

@@ -44,7 +44,7 @@ describe("a key", () => {
     await states.return();
   });
 
-  test("when a blocking query times out or the leader changes, a watch sends one more request and yields nothing", async () => {
+  test("when a blocking read times out or the leader changes, a watch sends one more request and yields nothing", async () => {
     const store = new OneKey();
     store.set("1");
     const { client, network } = scripted(store.answer);

@@ -1,6 +1,6 @@
 import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
 import type { NodeApi } from "../../../../shared/node/api.ts";
-import { BlockingQueries } from "../../../../shared/node/requests/blocking-queries.ts";
+import { BlockingReads } from "../../../../shared/node/requests/blocking-reads.ts";
 import { AUTOMATIC_LEVEL } from "../../../../shared/raft/level.ts";
 import { describeCommand } from "../../../../shared/store/commands/formats.ts";
 import { Bench } from "../../store/support.ts";
@@ -21,7 +21,7 @@ export interface Row {
 export class SoloNode {
   readonly bench = new Bench().atLevel(AUTOMATIC_LEVEL);
   readonly api: NodeApi & { readonly asked: Asked[] };
-  readonly waits: BlockingQueries;
+  readonly waits: BlockingReads;
   /** The descriptions of the executed commands. */
   readonly log: string[] = [];
   now = 0;
@@ -29,7 +29,7 @@ export class SoloNode {
   beforeRead: () => void | Promise<void> = () => undefined;
 
   constructor(overrides: Partial<NodeApi> = {}, maxWaits = 100) {
-    this.waits = new BlockingQueries(maxWaits);
+    this.waits = new BlockingReads(maxWaits);
     const { bench, log, waits } = this;
     // Reserve index 1, because a real log begins with the entry that bootstraps the cluster.
     bench.last = 1;

@@ -2,15 +2,15 @@ import { getEventListeners } from "node:events";
 import { beforeEach, describe, expect, test } from "vitest";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import type { WaitOptions } from "../../../../shared/node/api.ts";
-import { BlockingQueries } from "../../../../shared/node/requests/blocking-queries.ts";
+import { BlockingReads } from "../../../../shared/node/requests/blocking-reads.ts";
 import { settled, Waiting } from "../../../support/virtual/waiting.ts";
 
-let queries: BlockingQueries;
+let reads: BlockingReads;
 /** The wake callbacks that are subscribed. */
 let wakes: Set<() => void>;
 
 beforeEach(() => {
-  queries = new BlockingQueries(3);
+  reads = new BlockingReads(3);
   wakes = new Set();
 });
 
@@ -20,13 +20,13 @@ const subscribe = (wake: () => void) => {
 };
 
 const wait = (options: Partial<WaitOptions> = {}, now = 0) =>
-  new Waiting(queries.add(subscribe, { waitMs: 100, ...options }, now));
+  new Waiting(reads.add(subscribe, { waitMs: 100, ...options }, now));
 
 const wakeAll = () => {
   for (const wake of [...wakes]) wake();
 };
 
-test("a blocking query subscribes synchronously, so it misses no later change", async () => {
+test("a blocking read subscribes synchronously, so it misses no later change", async () => {
   const one = wait();
   expect(wakes.size).toBe(1);
   wakeAll();
@@ -34,9 +34,9 @@ test("a blocking query subscribes synchronously, so it misses no later change", 
   expect(one.value).toBe("woken");
 });
 
-test("a blocking query does not miss a wake-up that fires while it is subscribing", async () => {
+test("a blocking read does not miss a wake-up that fires while it is subscribing", async () => {
   const one = new Waiting(
-    queries.add(
+    reads.add(
       (wake) => {
         wake();
         return subscribe(wake);
@@ -47,91 +47,91 @@ test("a blocking query does not miss a wake-up that fires while it is subscribin
   );
   await settled();
   expect(one.value).toBe("woken");
-  expect(queries.count).toBe(0);
+  expect(reads.count).toBe(0);
   expect(wakes.size).toBe(0);
 });
 
-test("a blocking query whose subscription throws is rejected, and is not counted as pending", async () => {
+test("a blocking read whose subscription throws is rejected, and is not counted as pending", async () => {
   const refuse = () => {
     throw new RaftLiteError("bad-key", "the key is empty", { status: 400 });
   };
-  const one = new Waiting(queries.add(refuse, { waitMs: 100 }, 0));
+  const one = new Waiting(reads.add(refuse, { waitMs: 100 }, 0));
   await settled();
   expect(one.error.code).toBe("bad-key");
-  expect(queries.count).toBe(0);
-  expect(queries.counters.started).toBe(0);
+  expect(reads.count).toBe(0);
+  expect(reads.counters.started).toBe(0);
 });
 
-test("blocking queries time out in the order of their deadlines", async () => {
+test("blocking reads time out in the order of their deadlines", async () => {
   const [late, soon] = [wait({ waitMs: 200 }), wait({ waitMs: 50 }, 100)];
-  expect(queries.deadline).toBe(150);
-  queries.expire(149);
+  expect(reads.deadline).toBe(150);
+  reads.expire(149);
   await settled();
   expect([late.isPending, soon.isPending]).toEqual([true, true]);
-  queries.expire(150);
+  reads.expire(150);
   await settled();
   expect(soon.value).toBe("timeout");
   expect(late.isPending).toBe(true);
-  expect(queries.deadline).toBe(200);
-  queries.expire(1000);
+  expect(reads.deadline).toBe(200);
+  reads.expire(1000);
   await settled();
   expect(late.value).toBe("timeout");
-  expect(queries.deadline).toBe(Number.POSITIVE_INFINITY);
+  expect(reads.deadline).toBe(Number.POSITIVE_INFINITY);
 });
 
 test.each(["leader-change", "stopping"] as const)(
-  "`endAll` ends every blocking query with %s",
+  "`endAll` ends every blocking read with %s",
   async (end) => {
     const all = [wait(), wait()];
-    queries.endAll(end);
+    reads.endAll(end);
     await settled();
     expect(all.map(({ value }) => value)).toEqual([end, end]);
   },
 );
 
-test("all blocking queries are rejected when the node fails", async () => {
+test("all blocking reads are rejected when the node fails", async () => {
   const one = wait();
-  queries.rejectAll(new RaftLiteError("failed", "it has", { status: 503 }));
+  reads.rejectAll(new RaftLiteError("failed", "it has", { status: 503 }));
   await settled();
   expect(one.error.code).toBe("failed");
 });
 
-describe("the end of a blocking query", () => {
+describe("the end of a blocking read", () => {
   test.each([
     ["woken", () => wakeAll()],
-    ["timeout", () => queries.expire(100)],
-    ["leader-change", () => queries.endAll("leader-change")],
+    ["timeout", () => reads.expire(100)],
+    ["leader-change", () => reads.endAll("leader-change")],
     ["aborted", (abort: AbortController) => abort.abort()],
   ] as const)(
-    "a blocking query that ends with %s is unsubscribed, and ends only once",
+    "a blocking read that ends with %s is unsubscribed, and ends only once",
     async (end, bringAbout) => {
       const abort = new AbortController();
       const one = wait({ signal: abort.signal });
       const [wake] = wakes;
       bringAbout(abort);
-      expect(queries.count).toBe(0);
+      expect(reads.count).toBe(0);
       expect(wakes.size).toBe(0);
       wake?.();
       abort.abort();
-      queries.expire(1000);
-      queries.endAll("stopping");
+      reads.expire(1000);
+      reads.endAll("stopping");
       await settled();
       expect(one.value).toBe(end);
       expect(getEventListeners(abort.signal, "abort")).toHaveLength(0);
-      expect(queries.counters).toEqual({ started: 1, woken: end === "woken" ? 1 : 0 });
+      expect(reads.counters).toEqual({ started: 1, woken: end === "woken" ? 1 : 0 });
     },
   );
 });
 
-test("a blocking query with an already aborted signal does not subscribe", async () => {
+test("a blocking read with an already aborted signal does not subscribe", async () => {
   const one = wait({ signal: AbortSignal.abort() });
   await settled();
   expect(one.value).toBe("aborted");
   expect(wakes.size).toBe(0);
-  expect(queries.count).toBe(0);
+  expect(reads.count).toBe(0);
 });
 
-test("blocking queries beyond the limit get 429 until one ends", async () => {
+test("blocking reads beyond the limit get 429 until one ends", async () => {
   const three = [wait(), wait(), wait()];
   const fourth = wait();
   await settled();

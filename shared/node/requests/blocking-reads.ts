@@ -18,23 +18,23 @@ interface Wait extends Due {
  *
  * A wait ends at once, but the client's code runs after the turn. So it never interrupts the applying of entries.
  */
-export class BlockingQueries {
+export class BlockingReads {
   readonly #limit: number;
-  readonly #blockingQueries = new DeadlineQueue<Wait>();
+  readonly #blockingReads = new DeadlineQueue<Wait>();
   readonly #counters = { started: 0, woken: 0 };
 
-  /** `limit` is the maximum number of concurrent blocking queries. */
+  /** `limit` is the maximum number of concurrent blocking reads. */
   constructor(limit: number) {
     this.#limit = limit;
   }
 
   get count(): number {
-    return this.#blockingQueries.size;
+    return this.#blockingReads.size;
   }
 
   /** When `expire` next has something to do. */
   get deadline(): number {
-    return this.#blockingQueries.deadline;
+    return this.#blockingReads.deadline;
   }
 
   get counters(): { readonly started: number; readonly woken: number } {
@@ -42,7 +42,7 @@ export class BlockingQueries {
   }
 
   /**
-   * Starts a blocking query, and resolves with the reason why it ended. Rejects with `overloaded` if too many are waiting,
+   * Starts a blocking read, and resolves with the reason why it ended. Rejects with `overloaded` if too many are waiting,
    * with any error that `subscribe` throws, or with the error passed to `rejectAll`.
    */
   add(subscribe: Subscribe, { waitMs, signal }: WaitOptions, now: number): Promise<WaitEnd> {
@@ -58,11 +58,11 @@ export class BlockingQueries {
         onAbort: () => this.#end(wait, "aborted"),
         unsubscribe: nothing,
       };
-      this.#blockingQueries.add(wait);
+      this.#blockingReads.add(wait);
       try {
         wait.unsubscribe = subscribe(() => this.#end(wait, "woken"));
       } catch (error) {
-        this.#blockingQueries.remove(wait);
+        this.#blockingReads.remove(wait);
         throw error;
       }
       this.#counters.started++;
@@ -75,9 +75,9 @@ export class BlockingQueries {
 
   expire(now: number): void {
     for (
-      let wait = this.#blockingQueries.takeDue(now);
+      let wait = this.#blockingReads.takeDue(now);
       wait !== undefined;
-      wait = this.#blockingQueries.takeDue(now)
+      wait = this.#blockingReads.takeDue(now)
     ) {
       release(wait);
       wait.resolve("timeout");
@@ -85,14 +85,14 @@ export class BlockingQueries {
   }
 
   endAll(end: WaitEnd): void {
-    for (const wait of this.#blockingQueries.takeAll()) {
+    for (const wait of this.#blockingReads.takeAll()) {
       release(wait);
       wait.resolve(end);
     }
   }
 
   rejectAll(error: RaftLiteError): void {
-    for (const wait of this.#blockingQueries.takeAll()) {
+    for (const wait of this.#blockingReads.takeAll()) {
       release(wait);
       wait.reject(error);
     }
@@ -100,7 +100,7 @@ export class BlockingQueries {
 
   #end(wait: Wait, end: WaitEnd): void {
     if (wait.position < 0) return;
-    this.#blockingQueries.remove(wait);
+    this.#blockingReads.remove(wait);
     if (end === "woken") this.#counters.woken++;
     release(wait);
     wait.resolve(end);
