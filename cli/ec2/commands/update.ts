@@ -103,8 +103,8 @@ function showPlan(
       `Releases before ${OLDEST_PEER} cannot run beside later ones, so all nodes restart without waiting for each other. ` +
         "Their data is kept, but the cluster is unavailable until a majority has restarted.",
     );
-  const handover = isRolling && order.length > 1 ? "; the leader transfers leadership before it stops" : "";
-  context.say(`${bundleText(bundle)} for ${order.join(", then ")}${handover}:`);
+  const transfer = isRolling && order.length > 1 ? "; the leader transfers leadership before it stops" : "";
+  context.say(`${bundleText(bundle)} for ${order.join(", then ")}${transfer}:`);
 }
 
 async function updated(context: DeployContext, cluster: DeployedCluster): Promise<ClusterRecord> {

@@ -245,7 +245,7 @@ describe("an idle waiter", () => {
   });
 });
 
-describe("a hand-over", () => {
+describe("a handoff", () => {
   test("passing a lock to the next waiter sets Consul's lock flags, and needs no request from that waiter", async () => {
     const stage = await contended();
     const { get, other, world, counts } = stage;
@@ -313,7 +313,7 @@ describe("a hand-over", () => {
     },
   );
 
-  test("a lock hand-over is undone if the waiter aborts at the same moment", async () => {
+  test("a lock handoff is undone if the waiter aborts at the same moment", async () => {
     const stage = await contended();
     const { get, client, contender, enqueue, world, link, send, remains } = stage;
     const stop = new AbortController();
