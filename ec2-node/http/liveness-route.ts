@@ -22,7 +22,7 @@ export function livenessRoute(
 ): Route {
   const handler: RouteHandler = async (request) =>
     (await ownReply(request)) ?? jsonReply(host, { ok: true, node: node.id });
-  return { methods: ["GET", "HEAD"], path: "/livez", right: "public", handler };
+  return { methods: ["GET", "HEAD"], path: "/livez", permission: "public", handler };
 
   async function ownReply(request: HttpRequest): Promise<Response | undefined> {
     if (ownRoutes === undefined || !mayUseOwnRoutes(request)) return undefined;
@@ -38,7 +38,7 @@ export function livenessRoute(
 
   function mayUseOwnRoutes(request: HttpRequest): boolean {
     try {
-      return accessOf(request).rights.hasAll;
+      return accessOf(request).permissions.hasAll;
     } catch {
       return false;
     }

@@ -5,7 +5,7 @@ import { withoutExpired } from "../../../shared/http/kv/without-expired.ts";
 import { READ_BYTES_PER_STEP } from "../../../shared/http/pacer.ts";
 import { StateLine } from "./state-line.ts";
 import type { StreamWatcher } from "./watcher.ts";
-import { rightsCheck } from "./watcher.ts";
+import { permissionCheck } from "./watcher.ts";
 
 /** The pacer's steps for one write to a socket, and for one of a feed's turns. */
 const STEPS_PER_WRITE = 2;
@@ -87,7 +87,7 @@ export class KeyFeed {
       for (const watcher of this.#due.splice(0)) this.#postponed.add(watcher);
       return 0;
     }
-    const mayRead = rightsCheck(this.#context);
+    const mayRead = permissionCheck(this.#context);
     let steps = 0;
     for (; steps < STEPS_PER_TURN && this.#due.length > 0; steps += stepsToWrite(line)) {
       const watcher = this.#due.pop()!;

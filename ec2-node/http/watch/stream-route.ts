@@ -16,7 +16,7 @@ import { KeyFeed, stepsToWrite } from "./key-feed.ts";
 import type { UnsentLines } from "./unsent-lines.ts";
 import { WatchStream } from "./watch-stream.ts";
 import type { StreamWatcher } from "./watcher.ts";
-import { credentialsOf, rightsCheck } from "./watcher.ts";
+import { credentialsOf, permissionCheck } from "./watcher.ts";
 
 /** Below the 60 s after which many proxies close an idle connection. */
 const DEFAULT_WAIT = "30s";
@@ -137,7 +137,7 @@ class WatchStreams {
   }
 
   #check(): void {
-    const mayRead = rightsCheck(this.#context);
+    const mayRead = permissionCheck(this.#context);
     for (const watcher of this.#watchers) {
       if (!mayRead(watcher)) watcher.stream.end(true);
       watcher.stream.check();

@@ -3,7 +3,7 @@ import { NO_ACCESS } from "../../../shared/http/access/access.ts";
 import type { RouteContext, RoutedRequest } from "../../../shared/http/context.ts";
 import type { WatchStream } from "./watch-stream.ts";
 
-/** A stream, with what is needed to check its caller's rights again. */
+/** A stream, with what is needed to check its caller's permissions again. */
 export interface StreamWatcher {
   readonly stream: WatchStream;
   readonly key: string;
@@ -25,7 +25,7 @@ export function credentialsOf({ headers, parameters }: RoutedRequest): string {
  * Returns a function that says whether a watcher may still read its key. It authenticates each token once, so use it only
  * until the next `await`.
  */
-export function rightsCheck(context: RouteContext): (watcher: StreamWatcher) => boolean {
+export function permissionCheck(context: RouteContext): (watcher: StreamWatcher) => boolean {
   const known = new Map<string, Access>();
   return ({ credentials, request, key }) => {
     let access = known.get(credentials);

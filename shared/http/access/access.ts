@@ -2,29 +2,31 @@ import type { LogLine } from "../../node/api.ts";
 import { LOCK_KEYS } from "../../protocol/own-keys.ts";
 import { quote } from "../../store/keys/quote.ts";
 import { httpError } from "../http-error.ts";
-import type { Rights } from "./credentials.ts";
-import { ALL_RIGHTS } from "./credentials.ts";
+import type { Permissions } from "./credentials.ts";
+import { ALL_PERMISSIONS } from "./credentials.ts";
 
-/** Called for each request that a token's rights do not allow. */
+/** Called for each request that a token's permissions do not allow. */
 export type OnForbidden = (token: string, message: string) => void;
 
-/** The rights of one request's caller. The methods that check a right throw `forbidden` 403. */
+/** The permissions of one request's caller. The methods that check a permission throw `forbidden` 403. */
 export class Access {
-  readonly rights: Rights;
+  readonly permissions: Permissions;
   readonly #onForbidden: OnForbidden | undefined;
 
-  constructor(rights: Rights, onForbidden?: OnForbidden) {
-    this.rights = rights;
+  constructor(permissions: Permissions, onForbidden?: OnForbidden) {
+    this.permissions = permissions;
     this.#onForbidden = onForbidden;
   }
 
   /**
-   * Whether the caller may read or write `key`, or for a prefix, all keys under it. A lock's guard key has the same rights
+   * Whether the caller may read or write `key`, or for a prefix, all keys under it. A lock's guard key has the same permissions
    * as the lock's name.
    */
   may(verb: "read" | "write", key: string): boolean {
-    if (this.rights.hasAll) return true;
-    return this.rights[verb].some((prefix) => key.startsWith(prefix) || key.startsWith(LOCK_KEYS + prefix));
+    if (this.permissions.hasAll) return true;
+    return this.permissions[verb].some(
+      (prefix) => key.startsWith(prefix) || key.startsWith(LOCK_KEYS + prefix),
+    );
   }
 
   check(verb: "read" | "write", key: string): void {
@@ -32,16 +34,16 @@ export class Access {
   }
 
   checkAll(): void {
-    if (!this.rights.hasAll) this.refuse('use this route, which requires the "all" permission');
+    if (!this.permissions.hasAll) this.refuse('use this route, which requires the "all" permission');
   }
 
   /** The owner name to store with each session that the caller creates. */
   get owner(): string {
-    return this.rights.hasAll ? "" : this.rights.name;
+    return this.permissions.hasAll ? "" : this.permissions.name;
   }
 
   owns({ owner }: { readonly owner: string }): boolean {
-    return this.rights.hasAll || (owner === this.rights.name && this.rights.write.length > 0);
+    return this.permissions.hasAll || (owner === this.permissions.name && this.permissions.write.length > 0);
   }
 
   /**
@@ -54,7 +56,7 @@ export class Access {
   }
 
   refuse(action: string): never {
-    const { name } = this.rights;
+    const { name } = this.permissions;
     // Consul's wording, which its clients match on.
     const message = `Permission denied: token ${name} may not ${action}`;
     this.#onForbidden?.(name, message);
@@ -62,6 +64,6 @@ export class Access {
   }
 }
 
-export const FULL_ACCESS: Access = new Access(ALL_RIGHTS);
-/** An access without any rights, used for routes that require no token. */
+export const FULL_ACCESS: Access = new Access(ALL_PERMISSIONS);
+/** An access without any permissions, used for routes that require no token. */
 export const NO_ACCESS: Access = new Access({ name: "", hasAll: false, read: [], write: [] });

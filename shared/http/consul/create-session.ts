@@ -111,7 +111,7 @@ export async function createAndAcquire(
  */
 function mayNameSession({ node }: HttpContext, { request, options }: SessionCreation): boolean {
   const hasCalls = (node.level ?? 0) >= LEVEL_WITH_GROUPS;
-  return hasCalls && request.access.rights.hasAll && options.call === undefined;
+  return hasCalls && request.access.permissions.hasAll && options.call === undefined;
 }
 
 /** Returns false if there are too many deleted keys under `prefix` to tell at once. */

@@ -9,18 +9,18 @@ import type { StoreReader } from "../context.ts";
  */
 export function* readableNames(
   store: StoreReader,
-  { rights }: Access,
+  { permissions }: Access,
   prefix: string,
   separator: string,
   after: string,
 ): Generator<string | null, void> {
-  const all = [...new Set(rights.read)].sort(compare);
+  const all = [...new Set(permissions.read)].sort(compare);
   let last = after;
-  for (const right of all) {
-    if (all.some((other) => other !== right && right.startsWith(other))) continue;
-    const scope = right.startsWith(prefix) ? right : prefix;
+  for (const permission of all) {
+    if (all.some((other) => other !== permission && permission.startsWith(other))) continue;
+    const scope = permission.startsWith(prefix) ? permission : prefix;
     const isWithin = after !== "" && after.startsWith(scope);
-    if (!scope.startsWith(right) || (!isWithin && compare(after, scope) > 0)) continue;
+    if (!scope.startsWith(permission) || (!isWithin && compare(after, scope) > 0)) continue;
     const isOneName = separator !== "" && scope.includes(separator, prefix.length);
     for (const found of namesUnder(store, scope, separator, isWithin ? after : null)) {
       const name = found === null ? last : nameOf(found, prefix, separator);

@@ -21,7 +21,7 @@ export interface ObserveReply extends NodeStatus, HostFacts {
   readonly keysIndex?: number;
   /** Index of the last entry that created or ended a session. Absent like `keysIndex`. */
   readonly sessionsIndex?: number;
-  /** The key prefixes that the caller may read. Absent if it has all rights. */
+  /** The key prefixes that the caller may read. Absent if it has all permissions. */
   readonly readable?: readonly string[];
   /** The current locks. Present only on the leader, and only if there are any. */
   readonly locks?: SeenLocks;

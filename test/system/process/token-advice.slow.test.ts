@@ -64,7 +64,7 @@ test("`status` calls the state unknown after a 401, and not a missing quorum", a
   });
 });
 
-test("`locks release` says that another token's session needs that token, or all rights", async () => {
+test("`locks release` says that another token's session needs that token, or all permissions", async () => {
   await using _lock = await new Client({ nodes: [url], token: tokenOf("admin") }).lock("app/job");
   expect(await run("locks release app/job --token-file app")).toMatchObject({
     code: 1,

@@ -164,7 +164,7 @@ describe("a list of tokens", () => {
     // A node that restarts after a full disk creates its guards again.
     const { raft } = guards({ secret: text });
     const request = new Request("http://node/", { headers: bearer(SECRET) });
-    expect(raft(request).rights.hasAll).toBe(true);
+    expect(raft(request).permissions.hasAll).toBe(true);
     expect(sentAfter(`swordfish\n${SECRET}`)).toEqual(bearer("swordfish"));
     expect(sentAfter("swordfish\n")).toEqual(bearer("swordfish"));
     expect(() => raft(request)).toThrow("invalid credentials: this route requires the cluster's secret");

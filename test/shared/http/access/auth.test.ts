@@ -23,10 +23,15 @@ const RAFT = [
 const OPEN = ["GET /health", "GET /metrics"];
 
 /** The kinds of routes that accept a credential. */
-type Rights = readonly ("client" | "raft")[];
+type Permissions = readonly ("client" | "raft")[];
 
 /** Each row: description, handler options, credential sent, and the kinds of routes that accept it. */
-const MATRIX: readonly (readonly [string, { secret?: string; token?: string }, string | null, Rights])[] = [
+const MATRIX: readonly (readonly [
+  string,
+  { secret?: string; token?: string },
+  string | null,
+  Permissions,
+])[] = [
   ["none configured, none sent", {}, null, ["client", "raft"]],
   ["none configured, one sent", {}, `Bearer ${SECRET}`, ["client", "raft"]],
   ["secret set, none sent", { secret: SECRET }, null, ["client"]],
@@ -56,7 +61,7 @@ describe.each(FACES)("credentials over %s", (_name, open) => {
 
   test.each(MATRIX)(
     "a credential opens only the routes that it should: %s",
-    async (_what, options, credential, rights) => {
+    async (_what, options, credential, permissions) => {
       const node = fakeNode();
       face = await open(node, undefined, options);
       const headers: Record<string, string> = credential === null ? {} : { authorization: credential };
@@ -74,7 +79,7 @@ describe.each(FACES)("credentials over %s", (_name, open) => {
             method === "POST" ? '{"cmd":"SET x=5"}' : null,
             headers,
           );
-          if (kind === "open" || rights.includes(kind)) {
+          if (kind === "open" || permissions.includes(kind)) {
             expect([route, reply.status]).not.toEqual([route, 401]);
             continue;
           }

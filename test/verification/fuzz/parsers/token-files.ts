@@ -5,11 +5,11 @@ import type { Random } from "../../../../sim/random.ts";
 import { codeAmong, several } from "./check.ts";
 import { mutate } from "./mutate.ts";
 
-const RIGHTS = ["all", "read:*", "write:app/ read:config/*", "write:a%20b/%C3%BC # not write:*"];
+const PERMISSIONS = ["all", "read:*", "write:app/ read:config/*", "write:a%20b/%C3%BC # not write:*"];
 const WORDS = [" all", " write:", " read:", "%2A", "%ff", " #"];
 
 export function tokenFiles(random: Random): boolean {
-  const lines = several(random, (at) => `app${at}\t${"Zq".repeat(13)}${at} ${random.pick(RIGHTS)}`);
+  const lines = several(random, (at) => `app${at}\t${"Zq".repeat(13)}${at} ${random.pick(PERMISSIONS)}`);
   let text = random.pick(["", "#tokens\n"]) + lines.join(random.pick(["\n", "\r\n"]));
   const errors: unknown[] = [];
   const present = followed(
@@ -36,7 +36,7 @@ export function tokenFiles(random: Random): boolean {
   for (const { name, secret, hasAll, write } of tokens) {
     ok(secret.length >= 25, `a secret that can be guessed: ${shown}`);
     if (name !== "" && write.includes(""))
-      ok(words.includes(hasAll ? "all" : "write:*"), `rights that are not given: ${shown}`);
+      ok(words.includes(hasAll ? "all" : "write:*"), `permissions that are not given: ${shown}`);
   }
   deepEqual(parseTokens("file", tokens.map(lineOf).join("\n")).map(lineOf), tokens.map(lineOf));
   return true;

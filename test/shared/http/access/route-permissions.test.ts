@@ -1,6 +1,6 @@
 import { describe, expect, expectTypeOf, test } from "vitest";
 import { FULL_ACCESS } from "../../../../shared/http/access/access.ts";
-import type { Right } from "../../../../shared/http/access/rights.ts";
+import type { Permission } from "../../../../shared/http/access/permissions.ts";
 import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
 import { webHost } from "../../../../shared/http/host.ts";
 import type { parseBatch } from "../../../../shared/http/kv/batch.ts";
@@ -16,13 +16,13 @@ const TOKENS = { admin: "all", app: "write:app/", reader: "read:*", writer: "wri
 const OPTIONS: HandlerOptions = {
   secret: secretOf("peer"),
   token: Object.entries(TOKENS)
-    .map(([name, rights]) => `${name} ${secretOf(name)} ${rights}`)
+    .map(([name, permissions]) => `${name} ${secretOf(name)} ${permissions}`)
     .join("\n"),
   acceptText: (text) => new TextEncoder().encode(text),
 };
 
-/** For each right: a token that lacks it, and the status of the refusal. */
-const LACKING: Record<Exclude<Right, "public">, readonly [token: string, status: number]> = {
+/** For each permission: a token that lacks it, and the status of the refusal. */
+const LACKING: Record<Exclude<Permission, "public">, readonly [token: string, status: number]> = {
   "any-token": ["unknown", 401],
   "named-keys": ["app", 403],
   "own-session": ["writer", 403],
@@ -51,7 +51,7 @@ const QUERIES: Record<string, string> = {
  * The routes that are public or accept any token. The test fails until a new such route is added here, so that it gets
  * reviewed.
  */
-const OPEN: Partial<Record<Right, readonly string[]>> = {
+const OPEN: Partial<Record<Permission, readonly string[]>> = {
   public: ["/health", "/metrics"],
   "any-token": [
     "/status",
@@ -101,9 +101,9 @@ describe.each(FACES)("route permissions over %s", (_, open) => {
       const node = fullNode();
       const face = await open(node, store, OPTIONS);
       try {
-        for (const { methods, path, right } of tableOf(store)) {
-          if (right === "public") continue;
-          const [token, status] = LACKING[right];
+        for (const { methods, path, permission } of tableOf(store)) {
+          if (permission === "public") continue;
+          const [token, status] = LACKING[permission];
           const url = path.replace("/ID", `/${UNKNOWN_SESSION}`).replace(/\/(KEY|NODE|:\w+\+?)/g, "/private");
           for (const method of methods) {
             const name = `${method} ${path}`;
@@ -123,7 +123,7 @@ describe.each(FACES)("route permissions over %s", (_, open) => {
 });
 
 test.each(Object.entries(OPEN))("only the expected routes have the access level `%s`", (open, paths) => {
-  const rows = tableOf(STORE).filter(({ right }) => right === open);
+  const rows = tableOf(STORE).filter(({ permission }) => permission === open);
   expect(rows.map(({ path }) => path).sort()).toEqual([...paths].sort());
 });
 
@@ -132,8 +132,8 @@ test.each([
   ["/v1/operator/raft/transfer-leader", "all", STORE],
   ["/v1/backup", "read-all", STORE],
   ["/command", "all", null],
-])("%s needs the right `%s`", (path, right, store) => {
-  expect(tableOf(store).find((row) => row.path === path)).toMatchObject({ right });
+])("%s needs the permission `%s`", (path, permission, store) => {
+  expect(tableOf(store).find((row) => row.path === path)).toMatchObject({ permission });
 });
 
 test("the first path segment of every route is reserved, so that it cannot be used as a node id", () => {

@@ -11,7 +11,7 @@ import { withDirectory } from "../../storage/support.ts";
 import { Caller, UNKNOWN_SESSION } from "../consul/support.ts";
 
 const secretOf = (name: string) => name.repeat(20);
-const line = (name: string, rights: string) => `${name} ${secretOf(name)} ${rights}\n`;
+const line = (name: string, permissions: string) => `${name} ${secretOf(name)} ${permissions}\n`;
 const TOKENS = line("admin", "all") + line("app", "write:app/ read:config/") + line("backup", "read:*");
 const PRIVATE = /private|cHJpdmF0Z/;
 
@@ -142,7 +142,7 @@ test("a restricted token has full access to its own keys", async () => {
   expect((await backup.put("session/create")).status).toBe(403);
 });
 
-test("only a token with all rights may choose its session's id", async () => {
+test("only a token with all permissions may choose its session's id", async () => {
   const { world, admin, app } = await open();
   const Until = world.leader.node.lastEntryTime + 10_000;
   const Txn = [{ KV: { Verb: "lock", Key: "app/a", Session: UNKNOWN_SESSION } }];
@@ -224,7 +224,7 @@ test("a restricted token does not see who waits for other locks", async () => {
   }
 });
 
-test("blocking reads use the rights that their token has when they end", async () => {
+test("blocking reads use the permissions that their token has when they end", async () => {
   const { world, admin, backup, file } = await open();
   const block = async (path: string) =>
     await backup.blocked(`${path}index=${(await backup.get(path)).index}`);
@@ -292,7 +292,7 @@ test.each([
 });
 
 test.each(["admin", "#tokens\n", secretOf("app"), `app\n${secretOf("app")}`])(
-  "a token file that is truncated to %j does not become a token with all rights",
+  "a token file that is truncated to %j does not become a token with all permissions",
   (rest) => {
     let text = TOKENS;
     const present = followed(
@@ -306,7 +306,7 @@ test.each(["admin", "#tokens\n", secretOf("app"), `app\n${secretOf("app")}`])(
   },
 );
 
-test("a comment in a token file grants no rights, even if it contains a Unicode line separator", () => {
+test("a comment in a token file grants no permissions, even if it contains a Unicode line separator", () => {
   expect(parseTokens("file", line("app", "read:a # not\u2028write:*"))).toMatchObject([{ write: [] }]);
 });
 
