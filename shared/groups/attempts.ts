@@ -2,7 +2,7 @@ import type { ErrorCode } from "../error-codes.ts";
 import { RaftLiteError } from "../errors.ts";
 import type { ReplyVerdict, RetryFacts } from "../protocol/retry.ts";
 import { isInDoubt, isLasting, verdictOf } from "../protocol/retry.ts";
-import type { CallId } from "../storage/entry.ts";
+import type { IdempotencyKey } from "../storage/entry.ts";
 import { MAX_ERROR_PAUSE_MS, MEMBER_IDS, ROUND_PAUSE_MS } from "./defaults.ts";
 import { classifyError, forbidsRetry, unreachableError } from "./platform-error.ts";
 import { isReload } from "./reload.ts";
@@ -26,8 +26,8 @@ export interface MemberReply<Answer> {
 
 export interface MemberAttempt {
   readonly member: string;
-  /** The write's call id (idempotency key). Absent for a read. */
-  readonly call: CallId | undefined;
+  /** The write's idempotency key. Absent for a read. */
+  readonly call: IdempotencyKey | undefined;
   readonly timeoutMs: number;
   /** The remaining wait time of a blocking read. */
   readonly waitMs: number;
@@ -38,8 +38,8 @@ export interface MemberAttempt {
 export interface GroupRequest<Answer> {
   readonly name: string;
   readonly isWrite: boolean;
-  /** The call id (idempotency key) that the client sent with its write. By default, the routing Worker creates one. */
-  readonly call?: CallId | undefined;
+  /** The idempotency key that the client sent with its write. By default, the routing Worker creates one. */
+  readonly call?: IdempotencyKey | undefined;
   readonly timeoutMs: number;
   /** Replaces `SILENCE_MS`, for a request that is slow and costly to repeat. */
   readonly silenceMs?: number | undefined;
@@ -65,12 +65,12 @@ export class Attempts<Answer> {
    */
   withoutResult: MemberReply<Answer> | null = null;
   /**
-   * A reply saying that the call id has expired, or expires too far ahead, by the group's clock. No further attempts are
-   * started with that id. The reply is only a fallback, because a pending attempt may still return a result.
+   * A reply saying that the idempotency key has expired, or expires too far ahead, by the group's clock. No further attempts
+   * are started with that key. The reply is only a fallback, because a pending attempt may still return a result.
    */
   misdated: MemberReply<Answer> | null = null;
   readonly #request: GroupRequest<Answer>;
-  readonly #call: CallId | undefined;
+  readonly #call: IdempotencyKey | undefined;
   readonly #stopwatch: Stopwatch;
   readonly #onFailure: (member: string) => void;
   readonly #open = new Map<string, { readonly abort: AbortController; readonly ended: Promise<void> }>();
@@ -95,7 +95,7 @@ export class Attempts<Answer> {
 
   constructor(
     request: GroupRequest<Answer>,
-    call: CallId | undefined,
+    call: IdempotencyKey | undefined,
     stopwatch: Stopwatch,
     onFailure: (member: string) => void,
   ) {
@@ -111,8 +111,8 @@ export class Attempts<Answer> {
   }
 
   /**
-   * Whether the write may be retried with a new call id, after the current id was rejected for its expiry time.
-   * Deduplication does not work across ids, so it must be certain that no attempt with the current id has taken effect or
+   * Whether the write may be retried with a new idempotency key, after the current key was rejected for its expiry time.
+   * Deduplication does not work across keys, so it must be certain that no attempt with the current key has taken effect or
    * still can.
    */
   get mayBeReplaced(): boolean {

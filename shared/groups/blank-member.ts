@@ -54,8 +54,8 @@ function noAnswerError(): RaftLiteError {
 
 /**
  * Executes a write through the log, and resolves with its result. Rejects if there is no result.
- * There is no shortcut for deleting a group that is already empty. The deletion's call id must be in the log, or a delayed
- * duplicate of the request would erase later writes.
+ * There is no shortcut for deleting a group that is already empty. The deletion's idempotency key must be in the log, or a
+ * delayed duplicate of the request would erase later writes.
  */
 export async function executeCall(
   member: BootstrappingMember,

@@ -28,7 +28,7 @@ export const ROUND_PAUSE_MS = 200;
 /** The maximum backoff before a member is retried. The backoff doubles with each repeated platform error. */
 export const MAX_ERROR_PAUSE_MS = 1600;
 
-/** How long a call id stays valid after the routing Worker's timeout. The margin allows for clock skew. */
+/** How long an idempotency key stays valid after the routing Worker's timeout. The margin allows for clock skew. */
 export const CALL_MARGIN_MS = 10_000;
 
 /** For this long after a member has failed, requests try the other members first. */
@@ -41,8 +41,8 @@ export const ASKED_LAST_MS = 10_000;
 export const MAX_TROUBLED_GROUPS = 1000;
 
 /**
- * How many call ids (idempotency keys) one write may use. If a group rejects an id's expiry time because of clock skew, the
- * write is retried with a new id, based on the time that the group reported. One such retry is not enough: that time may
+ * How many idempotency keys one write may use. If a group rejects a key's expiry time because of clock skew, the
+ * write is retried with a new key, based on the time that the group reported. One such retry is not enough: that time may
  * come from an old log entry, and clocks can jump again.
  */
 export const MAX_CALLS_PER_WRITE = 5;

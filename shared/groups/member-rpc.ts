@@ -2,14 +2,14 @@ import { RaftLiteError } from "../errors.ts";
 import type { Command } from "../node/state-machine/command.ts";
 import type { MethodAnswer } from "../protocol/object-calls.ts";
 import { publicMessage } from "../protocol/program-failure.ts";
-import type { CallId } from "../storage/entry.ts";
+import type { IdempotencyKey } from "../storage/entry.ts";
 import type { MemberReply } from "./attempts.ts";
 
 /** The RPCs that a group's member receives from the routing Worker and from other members. External clients cannot call them. */
 
 export interface CommandRequest {
   readonly command: Command;
-  readonly call: CallId;
+  readonly call: IdempotencyKey;
 }
 
 export type HandleRequest =
@@ -29,9 +29,9 @@ export type HandleRequest =
   /** true: the leader holds the group's commands, and returns a `HeldState`. false: it ends the hold. */
   | { readonly holdCommands: boolean }
   /** Like `importState`, for an export with a guard (`guardImport`). */
-  | { readonly restoreState: Uint8Array; readonly call: CallId }
+  | { readonly restoreState: Uint8Array; readonly call: IdempotencyKey }
   /** Replaces the object's state with an export. Only the leader accepts it. */
-  | { readonly importState: Uint8Array; readonly call: CallId };
+  | { readonly importState: Uint8Array; readonly call: IdempotencyKey };
 
 /** An object's export, which is null if no state is stored, and the applied index at which it was read. */
 export interface HeldState {
@@ -84,8 +84,8 @@ export function replyOf(answer: MemberAnswer): MemberReply<MemberAnswer> {
   if (error === undefined) return { answer, time };
   const { outcome, applied, time: refusedAt } = error.details;
   const problem = { code: error.code, status: error.status, outcome, applied };
-  // A rejection of the call id's expiry carries the group's clock in `details.time`. Such a rejection is a 503 whose command
-  // was not applied. Check both, because an error from the user's handler may have an unrelated `time` in its details.
+  // A rejection of the idempotency key's expiry carries the group's clock in `details.time`. Such a rejection is a 503 whose
+  // command was not applied. Check both, because an error from the user's handler may have an unrelated `time` in its details.
   const isMisdated = error.status === 503 && applied !== true && typeof refusedAt === "number";
   return { answer, problem, time: isMisdated ? refusedAt : time };
 }

@@ -1,28 +1,28 @@
-import { parseCallId, splitTimeout } from "../protocol/call-id.ts";
-import type { CallId } from "../storage/entry.ts";
+import { parseIdempotencyKey, splitTimeout } from "../protocol/idempotency-key.ts";
+import type { IdempotencyKey } from "../storage/entry.ts";
 import { httpError } from "./http-error.ts";
 import type { HttpRequest } from "./request.ts";
 
-/** The call id (idempotency key) of a client's write, which is in `?timeout` or in a header (protocol/call-id.ts). */
+/** The idempotency key of a client's write, which is in `?timeout` or in a header (protocol/idempotency-key.ts). */
 
 const KEY_HEADER = "idempotency-key";
 
-/** Returns the call id in `?timeout`, if any. The parameter is validated by the function `timeoutMs`. */
-export function callInTimeout(parameters: URLSearchParams): CallId | undefined {
+/** Returns the idempotency key in `?timeout`, if any. The parameter is validated by the function `timeoutMs`. */
+export function callInTimeout(parameters: URLSearchParams): IdempotencyKey | undefined {
   const text = parameters.size === 0 ? null : parameters.get("timeout");
   return text === null ? undefined : splitTimeout(text).call;
 }
 
-/** Returns the call id in the header, if it is valid. The header is validated by `checkKeyHeader`. */
-export function callInHeader(headers: HttpRequest["headers"]): CallId | undefined {
-  return parseCallId(headers.get(KEY_HEADER) ?? "");
+/** Returns the idempotency key in the header, if it is valid. The header is validated by `checkKeyHeader`. */
+export function callInHeader(headers: HttpRequest["headers"]): IdempotencyKey | undefined {
+  return parseIdempotencyKey(headers.get(KEY_HEADER) ?? "");
 }
 
-/** Returns the call id of a write, from either place. Throws as `checkKeyHeader` does. */
+/** Returns the idempotency key of a write, from either place. Throws as `checkKeyHeader` does. */
 export function checkedCallOf(
   parameters: URLSearchParams,
   headers: HttpRequest["headers"],
-): CallId | undefined {
+): IdempotencyKey | undefined {
   const call = callInTimeout(parameters) ?? callInHeader(headers);
   checkKeyHeader(headers, call);
   return call;
@@ -32,10 +32,10 @@ export function checkedCallOf(
  * Throws `bad-header` 400 unless the header is absent or holds `call`, the id with which the write would be executed. Call it
  * only for a write, because reads and a program's own routes ignore the header.
  */
-export function checkKeyHeader(headers: HttpRequest["headers"], call: CallId | undefined): void {
+export function checkKeyHeader(headers: HttpRequest["headers"], call: IdempotencyKey | undefined): void {
   const text = headers.get(KEY_HEADER);
   if (text === null) return;
-  if (parseCallId(text) === undefined) {
+  if (parseIdempotencyKey(text) === undefined) {
     const message =
       "invalid Idempotency-Key header: expected NONCE-UNTIL, where NONCE is 16 to 32 random lowercase hexadecimal digits, " +
       "and UNTIL is the key's expiry time in Unix milliseconds, at most six minutes ahead";

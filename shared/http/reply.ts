@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../errors.ts";
-import { TIME_HEADER } from "../protocol/call-id.ts";
+import { TIME_HEADER } from "../protocol/idempotency-key.ts";
 import { problemText } from "../protocol/problem-text.ts";
 import { publicMessage, SEE_THE_LOG } from "../protocol/program-failure.ts";
 import { printable } from "../text/printable.ts";
@@ -63,8 +63,8 @@ const LOG_TIME = Symbol("log time");
 
 /**
  * Attaches the cluster's clock to an error, for the header `raft-time`, from which clients compute the expiry of their call
- * ids. `time` is the timestamp of the failed call's log entry. If a call id was rejected for its expiry, the time comes from
- * the error's details instead.
+ * ids. `time` is the timestamp of the failed call's log entry. If an idempotency key was rejected for its expiry, the time
+ * comes from the error's details instead.
  */
 export function withLogTime(error: RaftLiteError, time?: number): RaftLiteError {
   const { code, message, status, details, cause } = error;

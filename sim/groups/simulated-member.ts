@@ -99,8 +99,8 @@ export class SimulatedMember {
   }
 
   /**
-   * Wraps `node.execute` with a check for idempotency: every attempt with the same call id, even a late attempt, must return
-   * the result of a single execution.
+   * Wraps `node.execute` with a check for idempotency: every attempt with the same idempotency key, even a late attempt, must
+   * return the result of a single execution.
    */
   #checked(node: RaftNode): Pick<RaftNode, "execute"> {
     return {

@@ -4,7 +4,7 @@ import { Failover } from "../../shared/groups/failover.ts";
 import type { MemberAnswer } from "../../shared/groups/member-rpc.ts";
 import { errorAnswer, replyOf } from "../../shared/groups/member-rpc.ts";
 import type { Command } from "../../shared/node/state-machine/command.ts";
-import type { CallId } from "../../shared/storage/entry.ts";
+import type { IdempotencyKey } from "../../shared/storage/entry.ts";
 import { originOfCall } from "../../shared/storage/entry.ts";
 import type { Outcome } from "../checkers/history.ts";
 import type { SimulatedCluster } from "../cluster/machine.ts";
@@ -61,7 +61,7 @@ export class SimulatedWorker {
    */
   async ask(request: WorkerRequest, timeoutMs: number): Promise<Outcome> {
     const { monitor, counts } = this.#cluster;
-    const calls = new Set<CallId>();
+    const calls = new Set<IdempotencyKey>();
     let results = 0;
     let isAnswered = false;
     const send = async ({ member, call, timeoutMs: limitMs }: MemberAttempt) => {
@@ -88,9 +88,9 @@ export class SimulatedWorker {
       });
     isAnswered = true;
     const outcome = outcomeOf(answer);
-    // Tell the monitor which of this request's call ids (idempotency keys) must never take effect. The Worker switches to a
-    // new id only after the previous id was rejected for its expiry time, so that applies to all ids but the last. It
-    // applies to the last id too if the request certainly failed, or succeeded without a log entry.
+    // Tell the monitor which of this request's idempotency keys must never take effect. The Worker switches to a
+    // new key only after the previous key was rejected for its expiry time, so that applies to all keys but the last. It
+    // applies to the last key too if the request certainly failed, or succeeded without a log entry.
     const mayTakeEffect = outcome.type === "unknown" || (outcome.type === "ok" && results > 0);
     for (const call of [...calls].slice(0, mayTakeEffect ? -1 : undefined))
       monitor.effects.refused(originOfCall(call));

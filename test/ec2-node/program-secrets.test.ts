@@ -11,7 +11,7 @@ import { problemReply } from "../../shared/http/reply.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { defineStateMachine } from "../../shared/programs/define-state-machine.ts";
 import { defineObject } from "../../shared/programs/objects/define-object.ts";
-import { createCallId } from "../../shared/protocol/call-id.ts";
+import { createIdempotencyKey } from "../../shared/protocol/idempotency-key.ts";
 
 const root = mkdtempSync(join(tmpdir(), "raft-lite-secrets-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -48,7 +48,7 @@ describe("what a program's callers see", { tags: "long" }, () => {
     const machine = defineStateMachine(program);
     const { node, lines } = await start(machine.create());
     await using _ = node;
-    const headers = { "idempotency-key": createCallId(Date.now() + 30_000).id };
+    const headers = { "idempotency-key": createIdempotencyKey(Date.now() + 30_000).id };
     for (let attempt = 0; attempt < 2; attempt++) {
       const reply = await fetch(`${node.url}/command`, {
         method: "POST",

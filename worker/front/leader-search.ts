@@ -1,6 +1,6 @@
 import { callInTimeout } from "../../shared/http/call.ts";
 import { parametersOf } from "../../shared/http/parameters.ts";
-import { timeoutWithCall } from "../../shared/protocol/call-id.ts";
+import { timeoutWithCall } from "../../shared/protocol/idempotency-key.ts";
 import { LEADER_LOOKUP_MS } from "../config/defaults.ts";
 import { LEADER_WAIT_HEADER } from "../http/headers.ts";
 import { withParameters } from "../http/requests.ts";

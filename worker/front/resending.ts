@@ -3,7 +3,7 @@ import { callInHeader, callInTimeout } from "../../shared/http/call.ts";
 import { isReadOnly } from "../../shared/http/consul/transaction-steps.ts";
 import { CLIENT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import { parametersOf, timeoutMs } from "../../shared/http/parameters.ts";
-import { timeoutWithCall } from "../../shared/protocol/call-id.ts";
+import { timeoutWithCall } from "../../shared/protocol/idempotency-key.ts";
 import { OBJECT_PATH, POLL_MS } from "../../shared/protocol/object-calls.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { drain, drainingHost } from "../http/drain.ts";

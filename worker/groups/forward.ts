@@ -6,8 +6,8 @@ import { retryStatusOf } from "../../shared/http/consul/retry-status.ts";
 import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "../../shared/http/limits.ts";
 import { parametersOf, timeoutMs as timeoutOf } from "../../shared/http/parameters.ts";
 import { jsonText, PROBLEM_TYPE } from "../../shared/http/reply.ts";
-import { splitTimeout } from "../../shared/protocol/call-id.ts";
-import type { CallId } from "../../shared/storage/entry.ts";
+import { splitTimeout } from "../../shared/protocol/idempotency-key.ts";
+import type { IdempotencyKey } from "../../shared/storage/entry.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { drain, drainingHost } from "../http/drain.ts";
 import { CALL_HEADER, PATH_HEADER, WATCH_HEADER } from "../http/headers.ts";
@@ -92,7 +92,7 @@ async function withStatus(reply: Response, status: number): Promise<Response> {
 }
 
 /**
- * Forwards the request to one member only. No call id (idempotency key) is created for a write, because there is only one
+ * Forwards the request to one member only. No idempotency key is created for a write, because there is only one
  * attempt.
  */
 export async function forwardToMember(
@@ -116,10 +116,10 @@ export async function forwardToMember(
 }
 
 /**
- * Puts the call id into a header. Clients send it as a part of the parameter `timeout`, but members of earlier releases
+ * Puts the idempotency key into a header. Clients send it as a part of the parameter `timeout`, but members of earlier releases
  * reject that form.
  */
-function withCall(request: Request, call: CallId | undefined): Request {
+function withCall(request: Request, call: IdempotencyKey | undefined): Request {
   if (call !== undefined) request.headers.set(CALL_HEADER, `${call.id} ${call.until}`);
   return request;
 }

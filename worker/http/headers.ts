@@ -12,7 +12,7 @@ export const NOT_RUNNING_HEADER = "raft-lite-not-running";
 /** On a request: the path under which the Worker serves the cluster. */
 export const PATH_HEADER = "raft-lite-path";
 
-/** On a write to a group's member: the call id (idempotency key) and its expiry time, separated by a space. */
+/** On a write to a group's member: the idempotency key and its expiry time, separated by a space. */
 export const CALL_HEADER = "raft-lite-call";
 
 /** On a request to a group's member: the name of its Durable Object, percent-encoded. */

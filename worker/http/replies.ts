@@ -1,7 +1,7 @@
 import type { ErrorCode } from "../../shared/error-codes.ts";
 import type { MemberReply } from "../../shared/groups/attempts.ts";
 import { PROBLEM_TYPE } from "../../shared/http/reply.ts";
-import { TIME_HEADER } from "../../shared/protocol/call-id.ts";
+import { TIME_HEADER } from "../../shared/protocol/idempotency-key.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import type { PlatformSocket } from "../platform/platform-types.ts";
 import { LEADER_HEADER, LEADERLESS_HEADER, NOT_RUNNING_HEADER } from "./headers.ts";

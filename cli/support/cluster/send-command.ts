@@ -29,7 +29,7 @@ const REFUSAL_TEXTS: ReadonlyMap<unknown, string> = new Map([
   ],
   ["call-expired", "the call arrived after its deadline, according to the log's clock"],
   ["call-too-early", "the call's deadline is too far ahead of the log's clock"],
-  ["call-id-reused", "this call ID was already used for a different write"],
+  ["call-id-reused", "this idempotency key was already used for a different write"],
 ]);
 
 /**
@@ -52,7 +52,7 @@ export async function sendCommand(
     return null;
   };
   try {
-    // Treat even GET as a write, so that it gets a call id (idempotency key) and is safe to retry. A custom state machine
+    // Treat even GET as a write, so that it gets an idempotency key and is safe to retry. A custom state machine
     // may define a GET that changes its state.
     const call = { ...commandCall(cmd), safety: "write", read } as const;
     const body = await perform(caller, call, noneReached.signal);
@@ -62,7 +62,7 @@ export async function sendCommand(
     noneReached.signal.throwIfAborted();
     if (!(error instanceof ClientError)) throw error;
     // Find the response to show to the user: preferably the one with the final error's code. `refusals` may also hold a
-    // rejection of the call id (idempotency key), which is not the cause, because the command was then resent without an id.
+    // rejection of the idempotency key, which is not the cause, because the command was then resent without a key.
     const answered = error.attempts.findLast(({ status }) => status !== null);
     const reply =
       refusals.findLast(({ body }) => fieldsOf(body).code === error.code) ??

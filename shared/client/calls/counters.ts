@@ -24,8 +24,9 @@ export interface IncrementOptions {
 }
 
 /**
- * A client's increments. An attempt reads the key, and writes the sum of all waiting calls under a `cas`. Its call id makes
- * that write take effect once. The calls join another write only after a conflict, which proves that this one had no effect.
+ * A client's increments. An attempt reads the key, and writes the sum of all waiting calls under a `cas`. Its idempotency key
+ * makes that write take effect once. The calls join another write only after a conflict, which proves that this one had no
+ * effect.
  */
 export class Counters {
   /** The keys that have an attempt running. Null except on Node: in Workers, a request must not await another's promise. */

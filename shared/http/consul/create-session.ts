@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { RequestOptions } from "../../node/api.ts";
 import { NO_FINGERPRINT } from "../../node/dedup/fingerprint.ts";
-import { TIME_HEADER } from "../../protocol/call-id.ts";
+import { TIME_HEADER } from "../../protocol/idempotency-key.ts";
 import { creationCall } from "../../protocol/lock-requests.ts";
 import { hasRetryRule } from "../../protocol/retry.ts";
 import { LEVEL_WITH_GROUPS } from "../../raft/level.ts";
@@ -25,7 +25,7 @@ interface SessionCreation {
   readonly terms: Omit<Extract<SessionCommand, { type: "create" }>["session"], "id">;
 }
 
-/** Keeps a call id within the length that `?timeout` accepts. */
+/** Keeps an idempotency key within the length that `?timeout` accepts. */
 const MAX_UNTIL = 1e15 - 1;
 /** The most pages of keys that the check of a queue reads. It does not yield to the event loop. */
 const MAX_PAGES = 32;
@@ -36,7 +36,7 @@ export async function createSession(
   { request, options, terms }: SessionCreation,
   more: object = {},
 ): Promise<Response> {
-  // The call id, if present, determines the session id, so that a retry on any member returns the same session.
+  // The idempotency key, if present, determines the session id, so that a retry on any member returns the same session.
   const seed = options.call?.id ?? crypto.randomUUID();
   const id = isSessionId(seed) ? seed : await sessionIdOfKey(seed);
   const command = encodeSessionCommand({ type: "create", session: { id, ...terms } });
@@ -81,7 +81,7 @@ export async function createAndAcquire(
   const hasNoWaiters = node.isCaughtUpLeader === true && isSurelyEmpty(store, Queue);
   const create = encodeSessionCommand({ type: "create", session: { id: Session, ...terms } });
   const lock = hasNoWaiters ? encodeTransaction(steps) : null;
-  // A client cancels this request by destroying the session under the same call id, which must count as a retry.
+  // A client cancels this request by destroying the session under the same idempotency key, which must count as a retry.
   const call = { ...creationCall({ Session, Until }), fingerprint: NO_FINGERPRINT };
   const [created, acquired] = await Promise.allSettled([
     submit(context, request, SESSION_SCHEMA, create, { ...options, call }),
@@ -107,7 +107,7 @@ export async function createAndAcquire(
 
 /**
  * A restricted token could claim the id of another token's former session. A group's member has given the request its own call
- * id. A Durable Object does not report its level, and a cluster has no call ids until its leader has raised the level.
+ * id. A Durable Object does not report its level, and a cluster has no idempotency keys until its leader has raised the level.
  */
 function mayNameSession({ node }: HttpContext, { request, options }: SessionCreation): boolean {
   const hasCalls = (node.level ?? 0) >= LEVEL_WITH_GROUPS;
@@ -126,10 +126,10 @@ function isSurelyEmpty(store: StoreReader, prefix: string): boolean {
   }
 }
 
-/** Whether the call id is misdated, as when the client's clock is wrong, or the node has no room for it. */
+/** Whether the idempotency key is misdated, as when the client's clock is wrong, or the node has no room for it. */
 function isCallRefused(error: unknown): error is RaftLiteError {
   return (
     error instanceof RaftLiteError &&
-    (hasRetryRule(error.code, "with-new-call-id") || error.code === "overloaded")
+    (hasRetryRule(error.code, "with-new-key") || error.code === "overloaded")
   );
 }

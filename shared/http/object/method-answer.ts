@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import { resultToJson } from "../../node/state-machine/result-json.ts";
 import { copyResult, MAX_RESULT_DEPTH } from "../../programs/copy-result.ts";
-import { TIME_HEADER } from "../../protocol/call-id.ts";
+import { TIME_HEADER } from "../../protocol/idempotency-key.ts";
 import type { MethodAnswer, MethodRefusal } from "../../protocol/object-calls.ts";
 import { DIGEST_HEADER, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
 import { publicMessage, unloggedBugOf } from "../../protocol/program-failure.ts";
@@ -60,7 +60,7 @@ export function answerOfReadRefusal(error: RaftLiteError): MethodAnswer {
 
 /**
  * Converts the error of a committed command to a `MethodAnswer` if the command's handler threw it. Throws any other error,
- * such as an expired call id.
+ * such as an expired idempotency key.
  */
 export function answerOfRefusal(
   { code, message, status, details }: MethodRefusal,

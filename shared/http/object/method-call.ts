@@ -1,6 +1,6 @@
 import { copyArgument } from "../../node/state-machine/command-text.ts";
 import type { RemoteMethods } from "../../programs/objects/remote.ts";
-import type { CallId } from "../../protocol/call-id.ts";
+import type { IdempotencyKey } from "../../protocol/idempotency-key.ts";
 import { METHOD_PATH, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
 import { hashText } from "../../raft/encoding.ts";
 import { parseJson } from "../../util/json.ts";
@@ -44,10 +44,13 @@ export function checkMethod({ commands, reads }: RemoteMethods, method: string, 
 }
 
 /**
- * Makes a call id specific to its method. Nodes answer a repeated id with the first result. Without this step, a caller
- * could send the id of a restricted method's call to a public method, and get the restricted result.
+ * Makes an idempotency key specific to its method. Nodes answer a repeated id with the first result. Without this step, a
+ * caller could send the id of a restricted method's call to a public method, and get the restricted result.
  */
-export function callIdFor(method: string, call: CallId | undefined): CallId | undefined {
+export function idempotencyKeyFor(
+  method: string,
+  call: IdempotencyKey | undefined,
+): IdempotencyKey | undefined {
   return call && { id: `${call.id}-${hashText(method).toString(36)}`, until: call.until };
 }
 

@@ -1,8 +1,9 @@
 import { crc32cOfBody } from "../../storage/crc32c.ts";
 
 /**
- * A fingerprint tells a retry from another write under the same call id. The node that accepts a write computes it, because the
- * log cannot show what the client sent: the leader rewrites expiring puts, and logs an object's change instead of its command.
+ * A fingerprint tells a retry from another write under the same idempotency key. The node that accepts a write computes it,
+ * because the log cannot show what the client sent: the leader rewrites expiring puts, and logs an object's change instead of
+ * its command.
  *
  * It only selects the response. Replicas skip a repeated id whatever its fingerprint, so they agree with releases that have
  * none. Nodes of different releases compare fingerprints, so the same request must keep the same one.

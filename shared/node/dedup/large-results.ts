@@ -25,7 +25,7 @@ const NOT_ASCII = /[\u0080-\uffff]/;
  * the newest `MAX_STORED_BYTES`, and then loses them together. So storage holds up to twice that size.
  */
 export class LargeResults {
-  /** Keyed by call id, oldest first. */
+  /** Keyed by idempotency key, oldest first. */
   readonly #results = new Map<string, LargeResult>();
   /** The results that are stored, or that the next flush may store. Oldest first. */
   #recent: LargeResult[] = [];

@@ -1,19 +1,19 @@
 import type { RaftLiteError } from "../../errors.ts";
 import { DELETION_SCHEMA } from "../../storage/deletion.ts";
-import type { CallId } from "../../storage/entry.ts";
+import type { IdempotencyKey } from "../../storage/entry.ts";
 import { CHANGE_SCHEMA } from "../../storage/entry.ts";
 import type { AppliedCalls } from "../dedup/applied-calls.ts";
 import { MAX_CALL_MS } from "../defaults.ts";
 import { callExpiredError, callTooEarlyError, tooManyCallsError } from "./refusals.ts";
 
 /**
- * The maximum number of unexpired call ids, in a process and in a Durable Object. With its result, each takes about 170 bytes of
- * storage. In memory it takes 20, or 300 for an object.
+ * The maximum number of unexpired idempotency keys, in a process and in a Durable Object. With its result, each takes about
+ * 170 bytes of storage. In memory it takes 20, or 300 for an object.
  */
 export const MAX_CALLS = { process: 1_000_000, durableObject: 100_000 } as const;
 /**
- * The maximum number of call ids whose expiry time (`until`) is too far ahead, because the client's clock is wrong. A small
- * limit is enough: a client learns the cluster's time from its first response, and computes later expiry times from that.
+ * The maximum number of idempotency keys whose expiry time (`until`) is too far ahead, because the client's clock is wrong. A
+ * small limit is enough: a client learns the cluster's time from its first response, and computes later expiry times from that.
  */
 const MAX_EARLY_CALLS = 1000;
 
@@ -26,10 +26,10 @@ export interface LogTimes {
 
 /**
  * Returns the error with which to refuse a call that is not applied yet, or null to accept it. Refusing new calls is what
- * limits the memory for call ids. Evicting an unexpired id instead could let a retry execute twice.
+ * limits the memory for idempotency keys. Evicting an unexpired key instead could let a retry execute twice.
  */
 export function callRefusal(
-  { until }: CallId,
+  { until }: IdempotencyKey,
   calls: Pick<AppliedCalls, "size" | "countBeyond">,
   { applied, current }: LogTimes,
   maxCalls: number = MAX_CALLS.process,

@@ -1,6 +1,6 @@
 import type { RaftLiteError } from "../../errors.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
-import type { CallId } from "../../storage/entry.ts";
+import type { IdempotencyKey } from "../../storage/entry.ts";
 import type { CommandOutcome } from "../api.ts";
 import type { OpenRpc } from "./open-rpcs.ts";
 
@@ -38,7 +38,7 @@ export interface NewCommand {
   /** false: the command is never forwarded. Only this node may append it, as leader. */
   readonly forward: boolean;
   /** The client's idempotency key. */
-  readonly call?: CallId | undefined;
+  readonly call?: IdempotencyKey | undefined;
   readonly resolve: (outcome: CommandOutcome) => void;
   readonly reject: (error: RaftLiteError) => void;
 }

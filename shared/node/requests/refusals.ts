@@ -130,8 +130,8 @@ export function commitUnknownError(): RaftLiteError {
 }
 
 /**
- * Returns the error for an expired call id. The outcome `none` covers only this attempt: an earlier attempt may have taken
- * effect and been forgotten. `time` is the log's current timestamp, from which the client can compute a new expiry time
+ * Returns the error for an expired idempotency key. The outcome `none` covers only this attempt: an earlier attempt may have
+ * taken effect and been forgotten. `time` is the log's current timestamp, from which the client can compute a new expiry time
  * (`until`).
  */
 export function callExpiredError(until: number, time: number): RaftLiteError {
@@ -148,7 +148,7 @@ export function callTooEarlyError(until: number, time: number): RaftLiteError {
   return new RaftLiteError("call-too-early", message, { status: 503, details: { outcome: "none", time } });
 }
 
-export function callIdReusedError(): RaftLiteError {
+export function keyReusedError(): RaftLiteError {
   const message =
     "this idempotency key was already used for a different write, so this command was not executed: give each write a new random key";
   return new RaftLiteError("call-id-reused", message, { status: 409, details: { outcome: "none" } });

@@ -1,20 +1,20 @@
 import { hasCode } from "../../errors.ts";
-import { MIN_KEPT_MS } from "../../protocol/call-id.ts";
-import type { CallId } from "../../storage/entry.ts";
+import { MIN_KEPT_MS } from "../../protocol/idempotency-key.ts";
+import type { IdempotencyKey } from "../../storage/entry.ts";
 import { SEED_MARK } from "../../storage/entry.ts";
 import type { CommandOutcome, RequestOptions } from "../api.ts";
 import type { Uses } from "../context/node-context.ts";
 import { mintId } from "../ports.ts";
 
 interface SeededOptions extends RequestOptions {
-  /** Tells the simulator each call id of the command. */
-  readonly onSeeded?: (call: CallId) => void;
+  /** Tells the simulator each idempotency key of the command. */
+  readonly onSeeded?: (call: IdempotencyKey) => void;
 }
 
 /**
- * Executes a command that has no call id under one with 128 random bits. A handler's random numbers are derived from the entry's
- * origin (entry-random.ts), which would otherwise be counters that clients can guess. Every release puts a call id into the
- * origin, so all replicas and replays draw the same numbers.
+ * Executes a command that has no idempotency key under one with 128 random bits. A handler's random numbers are derived from
+ * the entry's origin (entry-random.ts), which would otherwise be counters that clients can guess. Every release puts an
+ * idempotency key into the origin, so all replicas and replays draw the same numbers.
  *
  * The id is short-lived, because all nodes remember it until it expires. If it expires first, because there was no leader or
  * this node's clock is behind, the command has not run and gets a new id.

@@ -19,7 +19,7 @@ export class UnappliedCommands {
    * search is cheap. A Map would need a string key to be built for each lookup.
    */
   #origins: FromOneBoot[] = [];
-  /** The indexes of commands with a call id, in log order. Each call is a separate origin. */
+  /** The indexes of commands with an idempotency key, in log order. Each call is a separate origin. */
   readonly #calls = new Map<string, LogIndex>();
 
   add(origin: Key, index: LogIndex): void {

@@ -436,7 +436,7 @@ function own<Form>(forms: { readonly [type: string]: Form | undefined }, type: s
 export function packMessage(message: NodeMessage, writer: PackedWriter): boolean {
   const form = PACKED_FORMS[message.type];
   if (form === undefined) return false;
-  // A `Forward` message with a call id must be sent as JSON, because the binary form has no field for that id.
+  // A `Forward` message with an idempotency key must be sent as JSON, because the binary form has no field for that id.
   if (message.type === "Forward" && message.commands.some(({ call }) => call !== undefined)) return false;
   writer.byte(form.kind);
   writer.section(() => {

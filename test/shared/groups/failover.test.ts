@@ -159,7 +159,7 @@ describe("the Worker's failover between a group's members", () => {
     expect((await run([answers, answers])).answer).toBe("A");
   });
 
-  it("all attempts of a write share one call id, which expires 10 s after the request's timeout", async () => {
+  it("all attempts of a write share one idempotency key, which expires 10 s after the request's timeout", async () => {
     const { attempts } = await run([stopped, answers], { timeoutMs: 3000 });
     expect(attempts[0]!.call!.until).toBe(Date.now() + 13_000);
     expect(attempts[1]!.call).toBe(attempts[0]!.call);
@@ -216,7 +216,9 @@ describe.each([
 });
 
 describe("a wrong clock", () => {
-  /** Simulates a member whose clock is correct. It rejects call ids that have expired or expire too far in the future. */
+  /**
+   * Simulates a member whose clock is correct. It rejects idempotency keys that have expired or expire too far in the future.
+   */
   const dating: Behaviour = async (attempt) => {
     const time = Date.now();
     const leftMs = attempt.call!.until - time;
@@ -225,7 +227,7 @@ describe("a wrong clock", () => {
   };
 
   it.each([HOUR_MS, -HOUR_MS])(
-    "if the Worker's clock is %d ms ahead, a write needs one retry with a new call id",
+    "if the Worker's clock is %d ms ahead, a write needs one retry with a new idempotency key",
     async (ms) => {
       for (aheadMs of [ms, 0]) {
         const { attempts, ...rest } = await run([dating]);
@@ -245,7 +247,7 @@ describe("a wrong clock", () => {
   });
 
   it.each([breaks, silent])(
-    "the Worker does not renew an expired call id while an earlier attempt may still take effect (case %#)",
+    "the Worker does not renew an expired idempotency key while an earlier attempt may still take effect (case %#)",
     async (first) => {
       aheadMs = -HOUR_MS;
       const { answer, asked } = await run([first, dating]);
@@ -254,24 +256,24 @@ describe("a wrong clock", () => {
     },
   );
 
-  it("the Worker renews an expired call id once a slow earlier attempt has ended without effect", async () => {
+  it("the Worker renews an expired idempotency key once a slow earlier attempt has ended without effect", async () => {
     aheadMs = -HOUR_MS;
     const { answer, asked } = await run([delayed(3000, stopped), dating]);
     expect([answer, asked]).toEqual(["B", ["A@0", "B@2000", "B@3000"]]);
   });
 
-  it("the Worker does not renew an expired call id if the member is too old to report its clock", async () => {
+  it("the Worker does not renew an expired idempotency key if the member is too old to report its clock", async () => {
     const expired = says(503, "call-expired", "unknown");
     expect(await run([expired])).toMatchObject({ answer: "call-expired unknown", asked: ["A@0"] });
   });
 
-  it("the Worker gives up on a write after five of its call ids were rejected as expired", async () => {
+  it("the Worker gives up on a write after five of its idempotency keys were rejected as expired", async () => {
     const never: Behaviour = async (attempt) => ({ ...(await says(503, "call-expired")(attempt)), time: 0 });
     const { answer, asked } = await run([never]);
     expect([answer, asked.length]).toEqual(["call-expired none", 5]);
   });
 
-  it("if a client supplied an expired call id, the Worker returns `call-expired` and does not replace the id", async () => {
+  it("if a client supplied an expired idempotency key, the Worker returns `call-expired` and does not replace the id", async () => {
     const call = { id: "own", until: Date.now() - 1 };
     expect(await run([dating], { call })).toMatchObject({
       answer: "call-expired none",

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { createRaftObject, createRaftWorker } from "../../../exports/worker.ts";
-import { createCallId, timeoutWithCall } from "../../../shared/protocol/call-id.ts";
+import { createIdempotencyKey, timeoutWithCall } from "../../../shared/protocol/idempotency-key.ts";
 import { LEADER_WAIT_HEADER } from "../../../worker/http/headers.ts";
 import { pause, VirtualPlatform } from "../../support/virtual/platform.ts";
 
@@ -46,7 +46,8 @@ describe("with A cut off", { tags: "long" }, () => {
     "built-in reads and writes take under a second, after %i ms without requests",
     async (ms) => {
       const { platform, ask } = await start("A");
-      const keyed = () => `/v1/kv/k?timeout=${timeoutWithCall(5000, createCallId(Date.now() + 60_000))}`;
+      const keyed = () =>
+        `/v1/kv/k?timeout=${timeoutWithCall(5000, createIdempotencyKey(Date.now() + 60_000))}`;
       const requests: (() => Parameters<typeof ask>)[] = [
         () => ["POST", "/command", '{"cmd":"SET y=5"}'],
         () => ["PUT", keyed(), "1"],

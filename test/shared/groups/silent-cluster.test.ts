@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { createRaftObject, createRaftWorker } from "../../../exports/worker.ts";
-import { createCallId, timeoutWithCall } from "../../../shared/protocol/call-id.ts";
+import { createIdempotencyKey, timeoutWithCall } from "../../../shared/protocol/idempotency-key.ts";
 import { readConfig } from "../../../worker/config/config.ts";
 import { Front } from "../../../worker/front/front.ts";
 import { NOT_RUNNING_HEADER } from "../../../worker/http/headers.ts";
@@ -52,7 +52,7 @@ async function start(workMs: number) {
 }
 
 const keyed = (path: string, forMs = 60_000) =>
-  `${path}?timeout=${timeoutWithCall(5000, createCallId(Date.now() + forMs))}`;
+  `${path}?timeout=${timeoutWithCall(5000, createIdempotencyKey(Date.now() + forMs))}`;
 
 describe.each<[string, (scene: Awaited<ReturnType<typeof start>>) => Promise<string>]>([
   ["a method", ({ call }) => call()],

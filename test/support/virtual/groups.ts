@@ -3,7 +3,7 @@ import type { CommandOutcome } from "../../../shared/node/api.ts";
 import type { NodeOptions } from "../../../shared/node/node-options.ts";
 import type { Command } from "../../../shared/node/state-machine/command.ts";
 import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
-import type { CallId } from "../../../shared/storage/entry.ts";
+import type { IdempotencyKey } from "../../../shared/storage/entry.ts";
 import { bootstrapConfiguration } from "../../../sim/groups/bootstrap.ts";
 import type { Registers } from "../../../sim/groups/registers.ts";
 import type { Machine } from "./machine.ts";
@@ -59,24 +59,24 @@ export class Group extends World {
     return this.registers.read(this.stateMachineOf(machine));
   }
 
-  newCall(forMs = 600_000): CallId {
+  newCall(forMs = 600_000): IdempotencyKey {
     return { id: `call-${++this.#calls}`, until: Math.floor(1_700_000_000_000 + this.now + forMs) };
   }
 
   send(
     { schema, bytes }: Command,
     at: Machine = this.A,
-    call: CallId = this.newCall(),
+    call: IdempotencyKey = this.newCall(),
   ): Waiting<CommandOutcome> {
     return new Waiting(at.node.execute(schema, bytes, { timeoutMs: 5000, forward: true, call }));
   }
 
-  execute(command: Command, at?: Machine, call?: CallId): Promise<CommandOutcome> {
+  execute(command: Command, at?: Machine, call?: IdempotencyKey): Promise<CommandOutcome> {
     return this.answer(this.send(command, at, call));
   }
 
   /** Writes a register, and resolves with its previous value. */
-  async swap(key: string, value: string, at?: Machine, call?: CallId): Promise<string> {
+  async swap(key: string, value: string, at?: Machine, call?: IdempotencyKey): Promise<string> {
     return this.registers.before((await this.execute(this.registers.swap(key, value), at, call)).result);
   }
 
@@ -95,7 +95,7 @@ export class Group extends World {
   }
 }
 
-/** Returns how many entries in the member's stored log have the given call id. */
-export function entriesOf({ rows }: Machine, { id }: CallId): number {
+/** Returns how many entries in the member's stored log have the given idempotency key. */
+export function entriesOf({ rows }: Machine, { id }: IdempotencyKey): number {
   return rows.filter((row) => row.includes(`"#${id}"`)).length;
 }

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Deadline } from "../../../shared/client/deadline.ts";
 import type { ClientRequest, ClientTransport } from "../../../shared/client/transport/exchange.ts";
-import { createCallId, timeoutWithCall } from "../../../shared/protocol/call-id.ts";
+import { createIdempotencyKey, timeoutWithCall } from "../../../shared/protocol/idempotency-key.ts";
 import type { Random } from "../../../sim/random.ts";
 import type { StoreLoad } from "../../../sim/workloads/store/load.ts";
 import type { StoreOperation } from "../../../sim/workloads/store/operation.ts";
@@ -95,7 +95,9 @@ export class HttpClient {
     const { method, body } = asked;
     // With an idempotency key, the Worker may send a write to a second node.
     const hasKey = node === null && operation.type === "write" && this.#random.chance(0.7);
-    const timeout = hasKey ? timeoutWithCall(timeoutMs, createCallId(Date.now() + 30_000)) : timeoutMs;
+    const timeout = hasKey
+      ? timeoutWithCall(timeoutMs, createIdempotencyKey(Date.now() + 30_000))
+      : timeoutMs;
     const path = asked.path.replace(/timeout=\d+/, `timeout=${timeout}`);
     const heldMs =
       operation.type === "read" && operation.mode.type === "blocking" ? operation.mode.waitMs : 0;

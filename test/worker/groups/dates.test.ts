@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
-import type { CallId } from "../../../shared/protocol/call-id.ts";
-import { createCallId, timeoutWithCall } from "../../../shared/protocol/call-id.ts";
+import type { IdempotencyKey } from "../../../shared/protocol/idempotency-key.ts";
+import { createIdempotencyKey, timeoutWithCall } from "../../../shared/protocol/idempotency-key.ts";
 import { counter, problemOf, Stage } from "../support/stage.ts";
 
 const HOUR_MS = 3_600_000;
 
 describe.concurrent("a call whose id has expired because the Worker's clock is an hour behind", () => {
-  it("if the Worker's clock is an hour behind, its expired call is retried with a new call id and uses one log entry", async () => {
+  it("if the Worker's clock is an hour behind, its expired call is retried with a new idempotency key and uses one log entry", async () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     await room.add(1);
@@ -24,7 +24,7 @@ describe.concurrent("a call whose id has expired because the Worker's clock is a
     expect((await stage.status("A")).commitIndex).toBe(before + 1);
   });
 
-  it("if the Worker's clock is an hour behind, its expired HTTP write is retried with a new call id", async () => {
+  it("if the Worker's clock is an hour behind, its expired HTTP write is retried with a new idempotency key", async () => {
     const stage = new Stage();
     await stage.put("other", "1");
     stage.intercept = ({ method, args }, send) => {
@@ -37,15 +37,15 @@ describe.concurrent("a call whose id has expired because the Worker's clock is a
   });
 });
 
-describe.concurrent("a call id supplied by the client", () => {
+describe.concurrent("an idempotency key supplied by the client", () => {
   const put = (stage: Stage, base: string, timeout: string) =>
     stage.ask(`${base}/v1/kv/key?cas=0&timeout=${timeout}`, { method: "PUT", body: "1" });
 
   it.each(["/g/room", "/g/room/B"])(
-    "a write to %s with the client's call id takes effect once, and members get that id in a header",
+    "a write to %s with the client's idempotency key takes effect once, and members get that id in a header",
     async (base) => {
       const stage = new Stage();
-      const call = createCallId(Date.now() + 60_000);
+      const call = createIdempotencyKey(Date.now() + 60_000);
       for (const _ of [1, 2]) {
         const { text, headers } = await put(stage, base, timeoutWithCall(20_000, call));
         expect([text.trim(), headers.has("raft-time")]).toEqual(["true", true]);
@@ -57,13 +57,17 @@ describe.concurrent("a call id supplied by the client", () => {
   );
 
   it.each(["none", "unknown"])(
-    "a write whose client-supplied call id has expired gets no new id, and fails with the outcome %s",
+    "a write whose client-supplied idempotency key has expired gets no new id, and fails with the outcome %s",
     async (outcome) => {
       const stage = new Stage();
       await stage.put("other", "1", "/g/room/B");
       stage.intercept = ({ from, to }, send) =>
         outcome === "unknown" && from === "Worker" && to === "A" ? Promise.reject(new Error("lost")) : send();
-      const reply = await put(stage, "/g/room", timeoutWithCall(20_000, createCallId(Date.now() - HOUR_MS)));
+      const reply = await put(
+        stage,
+        "/g/room",
+        timeoutWithCall(20_000, createIdempotencyKey(Date.now() - HOUR_MS)),
+      );
       expect(problemOf(reply)).toBe("503 call-expired");
       expect(reply.json()).toMatchObject({ outcome });
       expect(Number(reply.headers.get("raft-time"))).toBeGreaterThan(Date.now() - HOUR_MS / 2);
@@ -72,13 +76,13 @@ describe.concurrent("a call id supplied by the client", () => {
   );
 });
 
-describe.concurrent("a group deletion with a client's call id", () => {
-  const remove = (stage: Stage, call: CallId) =>
+describe.concurrent("a group deletion with a client's idempotency key", () => {
+  const remove = (stage: Stage, call: IdempotencyKey) =>
     stage.ask(`/g/room?timeout=${timeoutWithCall(20_000, call)}`, { method: "DELETE" });
 
-  it("a group deletion that is resent with the same call id does not erase later writes", async () => {
+  it("a group deletion that is resent with the same idempotency key does not erase later writes", async () => {
     const stage = new Stage();
-    const call = createCallId(Date.now() + 60_000);
+    const call = createIdempotencyKey(Date.now() + 60_000);
     await remove(stage, call);
     await stage.put("key", "1");
     const { headers, json } = await remove(stage, call);
@@ -86,10 +90,10 @@ describe.concurrent("a group deletion with a client's call id", () => {
     expect(await stage.get("key")).toBe("1");
   });
 
-  it("a group deletion with an expired call id fails, and the response has a raft-time header", async () => {
+  it("a group deletion with an expired idempotency key fails, and the response has a raft-time header", async () => {
     const stage = new Stage();
     await stage.put("key", "1");
-    const reply = await remove(stage, createCallId(Date.now() - HOUR_MS));
+    const reply = await remove(stage, createIdempotencyKey(Date.now() - HOUR_MS));
     expect([problemOf(reply), reply.headers.has("raft-time")]).toEqual(["503 call-expired", true]);
     expect(await stage.get("key")).toBe("1");
   });

@@ -142,7 +142,7 @@ describe("the routes of a group", () => {
     expect(await statusOf(SHOP, "GET", "/v1/kv/shop/a")).toBe(404);
   });
 
-  it("a group ignores the internal call id header if a client sends it", async () => {
+  it("a group ignores the internal idempotency key header if a client sends it", async () => {
     const stage = new Stage();
     const headers = { [CALL_HEADER]: `${crypto.randomUUID()} ${Date.now() + 20_000}` };
     for (const [at, base] of ["/g/room", "/g/room", "/g/room/B", "/g/room/B"].entries()) {

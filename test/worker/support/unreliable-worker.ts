@@ -25,7 +25,7 @@ const LATE_REQUEST_EVERY = 151;
 const faults = { lostAnswers: 0, lateAnswers: 0, lateRequests: 0, repeatedWrites: 0, restarts: 0 };
 const down = new Set<string>();
 const started = new Set<string>();
-const callIds = new Set<string>();
+const idempotencyKeys = new Set<string>();
 let attempts = 0;
 
 export const RaftGroup = observed(silenceable(PlainRaftGroup), (ctx) => {
@@ -51,14 +51,14 @@ export const RaftGroup = observed(silenceable(PlainRaftGroup), (ctx) => {
   };
 });
 
-async function unreliably(callId: string | null, work: () => unknown): Promise<unknown> {
+async function unreliably(idempotencyKey: string | null, work: () => unknown): Promise<unknown> {
   const attempt = ++attempts;
   if (attempt % LATE_REQUEST_EVERY === 0) {
     faults.lateRequests++;
     await scheduler.wait(LATE_MS);
   }
-  if (callId !== null && callIds.has(callId)) faults.repeatedWrites++;
-  if (callId !== null) callIds.add(callId);
+  if (idempotencyKey !== null && idempotencyKeys.has(idempotencyKey)) faults.repeatedWrites++;
+  if (idempotencyKey !== null) idempotencyKeys.add(idempotencyKey);
   const answer = await work();
   if (attempt % LOST_EVERY === 0) {
     faults.lostAnswers++;

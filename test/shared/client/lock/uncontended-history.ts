@@ -2,7 +2,7 @@ import { expect } from "vitest";
 import { Client } from "../../../../shared/client/client.ts";
 import type { Lock } from "../../../../shared/client/lock/held-lock.ts";
 import type { Send } from "../../../../shared/client/transport/exchange.ts";
-import { MIN_KEPT_MS } from "../../../../shared/protocol/call-id.ts";
+import { MIN_KEPT_MS } from "../../../../shared/protocol/idempotency-key.ts";
 import { SESSION_DESTROYED_HEADER } from "../../../../shared/protocol/lock-requests.ts";
 import { Waiting } from "../../../support/virtual/waiting.ts";
 import { contended } from "./queue-support.ts";
@@ -12,7 +12,7 @@ export const UUID_V4 = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-
 
 /** Without a lock-delay, a copy that wrongly frees a lock shows as a second holder at once. */
 const TERMS = { ttlMs: 2_000, lockDelayMs: 0 };
-/** A copy arrives during its turn, soon after it, around the time limit of its call id, or after that limit. */
+/** A copy arrives during its turn, soon after it, around the time limit of its idempotency key, or after that limit. */
 const COPY_DELAYS_MS = [
   [0, 30],
   [30, 2_000],
@@ -119,7 +119,7 @@ export class UncontendedHistory {
     const isShortRelease = reply.headers.has(SESSION_DESTROYED_HEADER);
     if (isFirst && reply.headers.has("raft-lock-token")) this.counts.shortLocks++;
     if (isShortRelease) this.counts.shortReleases++;
-    // A destroy with a call id may be a repeat of the creation, which destroys nothing.
+    // A destroy with an idempotency key may be a repeat of the creation, which destroys nothing.
     if (isShortRelease || (reply.ok && /destroy\/(?!.*-call-)/.test(request.url))) this.#ended.add(session!);
     return reply;
   }

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { startNode } from "../../../../ec2-node/start-node.ts";
 import { followed, parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
-import { timeoutWithCall } from "../../../../shared/protocol/call-id.ts";
+import { timeoutWithCall } from "../../../../shared/protocol/idempotency-key.ts";
 import { creationCall, DESTROY_SESSION_JSON } from "../../../../shared/protocol/lock-requests.ts";
 import { VERBS } from "../../../../shared/store/commands/transaction.ts";
 import { withDirectory } from "../../storage/support.ts";

@@ -154,7 +154,7 @@ test.for([0, 1])(
   },
 );
 
-test("a forwarded command with a call id keeps its place for the client's retry", async () => {
+test("a forwarded command with an idempotency key keeps its place for the client's retry", async () => {
   const world = await slowCluster(1, 1);
   const follower = world.followers[0]!;
   const call = (id: string) => ({ id: id.repeat(32), until: 1_700_000_030_000 });

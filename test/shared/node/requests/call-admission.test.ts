@@ -21,12 +21,12 @@ function withCalls(untils: readonly number[]): AppliedCalls {
 const codeOf = (until: number, calls: Parameters<typeof callRefusal>[1], current = NOW) =>
   callRefusal({ id: "new", until }, calls, { applied: NOW, current })?.code;
 
-test("a call id's expiry is checked against the timestamp of the applied log, not against the wall clock", () => {
+test("an idempotency key's expiry is checked against the timestamp of the applied log, not against the wall clock", () => {
   expect(codeOf(NOW - 1, withCalls([]))).toBe("call-expired");
   expect(codeOf(NOW, withCalls([]), NOW + DAY_MS)).toBeUndefined();
 });
 
-test("call ids that expire far in the future are limited in number, so they never crowd out other requests", () => {
+test("idempotency keys that expire far in the future are limited in number, so they never crowd out other requests", () => {
   expect(codeOf(NOW + DAY_MS, withCalls(Array(999).fill(NOW + DAY_MS)))).toBeUndefined();
   const crowded = withCalls(Array(1000).fill(NOW + DAY_MS));
   expect([codeOf(NOW + DAY_MS, crowded), codeOf(NOW + 15_000, crowded)]).toEqual([
@@ -35,13 +35,13 @@ test("call ids that expire far in the future are limited in number, so they neve
   ]);
 });
 
-test("a call with a far-future expiry does not delay the expiry of other call ids", () => {
+test("a call with a far-future expiry does not delay the expiry of other idempotency keys", () => {
   const calls = withCalls([NOW + 1, NOW + DAY_MS, NOW + 2]);
   calls.takeChanges(NOW + 3, 0);
   expect(["0", "1", "2"].map((id) => calls.indexOf(id))).toEqual([undefined, 1, undefined]);
 });
 
-test("a full table of call ids rejects calls until its ids expire, even if no entry is applied meanwhile", () => {
+test("a full table of idempotency keys rejects calls until its ids expire, even if no entry is applied meanwhile", () => {
   const full = { size: 1_000_000, countBeyond: (time: number) => (time <= NOW ? 1_000_000 : 0) };
   expect([codeOf(NOW + 9000, full), codeOf(NOW + 9000, full, NOW + 1)]).toEqual(["overloaded", undefined]);
 });

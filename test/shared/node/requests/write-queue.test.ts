@@ -4,7 +4,7 @@ import { webHost } from "../../../../shared/http/host.ts";
 import type { HttpRequest } from "../../../../shared/http/request.ts";
 import { DEFAULT_WRITE_QUEUE_LIMITS } from "../../../../shared/node/defaults.ts";
 import type { NodeOptions } from "../../../../shared/node/node-options.ts";
-import { timeoutWithCall } from "../../../../shared/protocol/call-id.ts";
+import { timeoutWithCall } from "../../../../shared/protocol/idempotency-key.ts";
 import { DESTROY_SESSION_JSON } from "../../../../shared/protocol/lock-requests.ts";
 import type { Machine } from "../../../support/virtual/machine.ts";
 import { compaction, write as writeKeys } from "../../../support/virtual/short-logs.ts";

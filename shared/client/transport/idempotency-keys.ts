@@ -1,13 +1,16 @@
-import type { CallId } from "../../protocol/call-id.ts";
-import { createCallId, MIN_KEPT_MS, TIME_HEADER } from "../../protocol/call-id.ts";
+import type { IdempotencyKey } from "../../protocol/idempotency-key.ts";
+import { createIdempotencyKey, MIN_KEPT_MS, TIME_HEADER } from "../../protocol/idempotency-key.ts";
 import { hasRetryRule } from "../../protocol/retry.ts";
 import type { Reply } from "./exchange.ts";
 import type { Nodes } from "./nodes.ts";
 import type { RetryVerdict } from "./verdict.ts";
 
-/** The longest lifetime of a call id. With `MARGIN_MS` added, it stays below the limit that a node accepts (MAX_CALL_MS). */
+/**
+ * The longest lifetime of an idempotency key. With `MARGIN_MS` added, it stays below the limit that a node accepts
+ * (MAX_CALL_MS).
+ */
 export const MAX_LIFETIME_MS = 300_000;
-/** Extra lifetime for a call id, in case the client's estimate of the cluster's clock is behind. */
+/** Extra lifetime for an idempotency key, in case the client's estimate of the cluster's clock is behind. */
 const MARGIN_MS = 5_000;
 
 /** Records the cluster's clock from a response's time header. Returns false if there is no valid header. */
@@ -21,40 +24,40 @@ export function readLogTime(nodes: Nodes, { headers }: Reply): boolean {
 /**
  * The next step of a write after a failed attempt:
  *
- * - `resend`: retry on the same node at once, with a new call id.
+ * - `resend`: retry on the same node at once, with a new idempotency key.
  * - `last-round`: this node will never return the result. Try each other node once, then give up.
  * - `retry`: do what the `RetryVerdict` says.
  */
 export type NextStep = "resend" | "last-round" | "retry";
 
 /**
- * Chooses the call id for each request of one write. All requests with the same call id take effect once, and get the first
- * result (shared/protocol/call-id.ts).
+ * Chooses the idempotency key for each request of one write. All requests with the same idempotency key take effect once, and
+ * get the first result (shared/protocol/idempotency-key.ts).
  *
- * The write switches to a new call id only if its current id has certainly had no effect, or if the
+ * The write switches to a new idempotency key only if its current key has certainly had no effect, or if the
  * caller allows a second execution. A possible duplicate from a proxy does not prevent the switch, but affects the reported
  * outcome.
  */
 export class WriteCalls {
   readonly #nodes: Nodes;
   #mayRepeat: boolean;
-  #call: CallId | null = null;
-  /** When the current call id was created, by the monotonic clock. */
+  #call: IdempotencyKey | null = null;
+  /** When the current idempotency key was created, by the monotonic clock. */
   #createdAt = 0;
   /**
-   * True if the current call id's expiry is based on this machine's clock, because no response had reported the cluster's
-   * clock yet.
+   * True if the current idempotency key's expiry is based on this machine's clock, because no response had reported the
+   * cluster's clock yet.
    */
   #isDateGuessed = false;
   /**
-   * The call ids that a node rejected for a local reason, such as having no leader. That does not prove that they had no
-   * effect, because a proxy may have sent the same request to another node first. Only a result from the Raft log settles
+   * The idempotency keys that a node rejected for a local reason, such as having no leader. That does not prove that they had
+   * no effect, because a proxy may have sent the same request to another node first. Only a result from the Raft log settles
    * them.
    */
-  #unproven: readonly CallId[] = [];
-  /** True if a request with the current call id may have taken effect. */
+  #unproven: readonly IdempotencyKey[] = [];
+  /** True if a request with the current idempotency key may have taken effect. */
   #isCallUnknown = false;
-  /** True if a request with an earlier call id may have taken effect. The current id cannot deduplicate it. */
+  /** True if a request with an earlier idempotency key may have taken effect. The current key cannot deduplicate it. */
   isOtherUnknown = false;
 
   /** `mayRepeat` is true if the write cannot execute twice, or if the caller allows it to. */
@@ -69,8 +72,8 @@ export class WriteCalls {
   }
 
   /**
-   * The timeout for one attempt. It is short while the call id's expiry is based on this machine's clock, which may be so
-   * far behind that the id is already expired. The client can safely replace such an id only if it finds out within
+   * The timeout for one attempt. It is short while the idempotency key's expiry is based on this machine's clock, which may
+   * be so far behind that the key is already expired. The client can safely replace such a key only if it finds out within
    * `MIN_KEPT_MS` (see `#recordExpired`).
    */
   get maxWaitMs(): number {
@@ -90,13 +93,13 @@ export class WriteCalls {
     return !this.#isCallUnknown || this.#mayRepeat;
   }
 
-  /** Returns the call id for the next request. */
-  callFor(remainingMs: number): CallId {
+  /** Returns the idempotency key for the next request. */
+  callFor(remainingMs: number): IdempotencyKey {
     if (this.#call !== null) return this.#call;
     this.#createdAt = performance.now();
     this.#isDateGuessed = !this.#nodes.knowsLogTime;
     const lifetimeMs = Math.min(remainingMs, MAX_LIFETIME_MS) + MARGIN_MS;
-    this.#call = createCallId(Math.ceil(this.#nodes.logTime() + lifetimeMs));
+    this.#call = createIdempotencyKey(Math.ceil(this.#nodes.logTime() + lifetimeMs));
     return this.#call;
   }
 
@@ -112,11 +115,11 @@ export class WriteCalls {
   }
 
   /**
-   * Records an error response to the current call id, and returns what to do next. `hasTime`: the response has the header
-   * with the cluster's clock.
+   * Records an error response to the current idempotency key, and returns what to do next. `hasTime`: the response has the
+   * header with the cluster's clock.
    */
   recordError({ code, status, outcome, again, replyStatus }: RetryVerdict, hasTime: boolean): NextStep {
-    // Recognise the node's own errors about the call id, such as `result-lost`. The code alone is not enough, because a
+    // Recognise the node's own errors about the idempotency key, such as `result-lost`. The code alone is not enough, because a
     // custom state machine may throw the same codes. A state machine's errors differ in that they carry the time header, and
     // have the outcome `applied` if their status is 5xx.
     if (hasRetryRule(code, "for-result-only") && outcome === "applied" && !hasTime) {
@@ -124,19 +127,19 @@ export class WriteCalls {
       this.#mayRepeat = false;
       return "last-round";
     }
-    if (hasRetryRule(code, "with-new-call-id") && status >= 500 && outcome !== "applied") {
+    if (hasRetryRule(code, "with-new-key") && status >= 500 && outcome !== "applied") {
       const wasUnproven = this.#isCallUnproven;
       if (hasTime && code === "call-expired") this.#recordExpired();
       else this.#recordUnproven();
       if (!hasTime || !this.#mayLeaveCall) return "last-round";
-      // A proxy's duplicate with the expired id may have been executed, and the nodes may have forgotten it since. Remember
-      // that, so that a failed `cas` under the new id is reported as an unknown outcome and not as a conflict.
+      // A proxy's duplicate with the expired key may have been executed, and the nodes may have forgotten it since. Remember
+      // that, so that a failed `cas` under the new key is reported as an unknown outcome and not as a conflict.
       if (code === "call-expired" && wasUnproven && this.#isCallUnproven) this.isOtherUnknown = true;
       this.#leaveCall();
       return "resend";
     }
     if (hasTime && outcome !== "unknown") {
-      // This error is the stored result for the call id, so it also settles every earlier request with that id.
+      // This error is the stored result for the idempotency key, so it also settles every earlier request with that key.
       this.#isCallUnknown = false;
       this.#recordProven();
       this.#leaveCall();
@@ -149,8 +152,8 @@ export class WriteCalls {
   }
 
   /**
-   * Handles `call-expired`: a node has applied the log beyond the call id's expiry and does not know the id. So the call had
-   * no effect, unless the node has forgotten the id. Either of two facts rules that out: the id is younger than
+   * Handles `call-expired`: a node has applied the log beyond the idempotency key's expiry and does not know the key. So the
+   * call had no effect, unless the node has forgotten the key. Either of two facts rules that out: the key is younger than
    * `MIN_KEPT_MS`, or it was already expired when it was created. The first is unreliable on a restarted node, and the
    * second if the leader's clock jumps ahead. So both facts are required if an earlier request went unanswered.
    */

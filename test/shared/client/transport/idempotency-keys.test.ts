@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { UnknownOutcomeError } from "../../../../shared/client/errors.ts";
-import { splitTimeout } from "../../../../shared/protocol/call-id.ts";
+import { splitTimeout } from "../../../../shared/protocol/idempotency-key.ts";
 import type { Script, Seen } from "../support.ts";
 import {
   A,
@@ -20,7 +20,7 @@ import {
   written,
 } from "../support.ts";
 
-/** Tests how the client retries under one call id. */
+/** Tests how the client retries under one idempotency key. */
 
 useVirtualTimeInEachTest();
 
@@ -46,7 +46,7 @@ test("after a `result-lost` error, the client fetches the result from another no
   ).toMatchObject({ ok: true });
 });
 
-test("the client retries with the same call id if a node fails after the write took effect", async () => {
+test("the client retries with the same idempotency key if a node fails after the write took effect", async () => {
   const calls = new Set<string | undefined>();
   const fails: Script = () => json({ code: "internal", outcome: "unknown" }, 500, { "raft-time": "1000" });
   const script = inTurn(fails, () => written(9));

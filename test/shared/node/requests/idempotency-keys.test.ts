@@ -8,7 +8,7 @@ import type { Machine } from "../../../support/virtual/machine.ts";
 import { Waiting } from "../../../support/virtual/waiting.ts";
 import { cluster, RARE_HEARTBEATS, World } from "../../../support/virtual/world.ts";
 
-/** Tests call ids (idempotency keys) across a restore, on full disks, and when an id is reused. */
+/** Tests idempotency keys across a restore, on full disks, and when an id is reused. */
 
 const UNTIL = 1_700_000_060_000;
 
@@ -24,13 +24,13 @@ function call(world: World, machine: Machine, id: string, text: string) {
 const storedCalls = ({ storage }: Machine) =>
   storage.sql.exec("SELECT applied FROM sessions WHERE node LIKE '#%'").toArray();
 
-describe("a restore keeps call ids without their results", () => {
+describe("a restore keeps idempotency keys without their results", () => {
   test.each([
     ["the store", undefined, "DEL x", 0],
     ["a `defineStateMachine` program", () => defineStateMachine(counter).create(), "add", 2],
     ["a `defineObject` program", () => defineObject(counter).create(), "add", 2],
   ])(
-    "a restore keeps call ids but not their results, for %s",
+    "a restore keeps idempotency keys but not their results, for %s",
     { tags: "long" },
     async (_name, program, text, next) => {
       const world = new World(["A"]);
@@ -54,7 +54,7 @@ describe("a restore keeps call ids without their results", () => {
 });
 
 test.each(["no node", "a follower", "every node"])(
-  "nodes with full disks drop expired call ids without client traffic (%s restarts meanwhile)",
+  "nodes with full disks drop expired idempotency keys without client traffic (%s restarts meanwhile)",
   { tags: "long" },
   async (who) => {
     const world = new World(["A", "B", "C"], { timings: RARE_HEARTBEATS });
@@ -87,7 +87,7 @@ describe.each([[["A"]], [["A", "B", "C"]]])("the nodes %j with full disks", (ids
     ["the store", undefined, "SET x=1"],
     ["a state machine", () => defineStateMachine(counter).create(), "add"],
     ["a `defineObject` program", () => defineObject(counter).create(), "add"],
-  ])("nodes with full disks drop the expired call ids of %s", async (_name, program, text) => {
+  ])("nodes with full disks drop the expired idempotency keys of %s", async (_name, program, text) => {
     const world = new World(ids, { timings: RARE_HEARTBEATS });
     for (const machine of world.machines) {
       if (program) machine.program = program;
@@ -104,7 +104,7 @@ describe.each([[["A"]], [["A", "B", "C"]]])("the nodes %j with full disks", (ids
   });
 });
 
-describe("a call id that is used for another kind of command", () => {
+describe("an idempotency key that is used for another kind of command", () => {
   const KINDS: Record<string, [method: string, path: string, body: string]> = {
     put: ["PUT", "/v1/kv/x", "1"],
     command: ["POST", "/command", '{"cmd":"SET x=1"}'],
@@ -116,7 +116,7 @@ describe("a call id that is used for another kind of command", () => {
   );
 
   test.each(pairs)(
-    "reusing the call id of a %s for a %s gets 409, during and after the first request",
+    "reusing the idempotency key of a %s for a %s gets 409, during and after the first request",
     async (first, second) => {
       const world = await cluster(["A", "B", "C"]);
       const { leader } = world;
