@@ -25,11 +25,11 @@ export function statusCheck(
     }
     if (state === "Leader" && leader !== node) lie(`that it leads, and ${leader} as leader`);
     status.log.forEach((line, place) => {
-      const ordinal = status.logStart + place;
-      if (ordinal > status.commitIndex) return;
+      const commandIndex = status.logStart + place;
+      if (commandIndex > status.commitIndex) return;
       const shown = JSON.stringify(line);
-      const known = getOrAdd(lines, ordinal, () => shown);
-      if (known !== shown) lie(`${shown} as command ${ordinal}, which was ${known}`);
+      const known = getOrAdd(lines, commandIndex, () => shown);
+      if (known !== shown) lie(`${shown} as command ${commandIndex}, which was ${known}`);
     });
   };
 }

@@ -54,7 +54,7 @@ export class LogTail {
     this.#time = store.lastTime;
     this.#store = store;
     this.#first = store.lastIndex + 1;
-    this.#commands = store.ordinalAfter(store.lastIndex);
+    this.#commands = store.commandIndexAfter(store.lastIndex);
   }
 
   get lastIndex(): LogIndex {
@@ -113,9 +113,9 @@ export class LogTail {
   }
 
   /** How many clients' commands the entries 1 to `index` hold. */
-  ordinalAfter(index: LogIndex): number {
+  commandIndexAfter(index: LogIndex): number {
     if (index >= this.lastIndex) return this.#commands;
-    if (index + 1 < this.#first) return this.#store.ordinalAfter(index);
+    if (index + 1 < this.#first) return this.#store.commandIndexAfter(index);
     return this.#at(index + 1).ordinal;
   }
 
@@ -126,7 +126,7 @@ export class LogTail {
   commandsUpTo(index: LogIndex, limit: number): Iterable<LogEntry> {
     const last = Math.min(index, this.lastIndex);
     const { start } = this.#store;
-    const first = this.ordinalAfter(last) - limit;
+    const first = this.commandIndexAfter(last) - limit;
     if (limit === 0) return [];
     const from = first <= start.commands ? start.index + 1 : this.#indexOf(first, last);
     return this.#commandsBetween(from, last, this.#termAt(last));
@@ -154,9 +154,9 @@ export class LogTail {
         const isSame = last <= this.lastIndex && this.#termAt(last) === term;
         if (this.#isClosed || !isSame || list.next <= this.#store.start.index) throw logChangedError();
         // Jump to the next command that /status shows, because thousands of session entries may precede it.
-        const ordinal = this.ordinalAfter(list.next - 1);
-        if (ordinal === this.ordinalAfter(last)) return;
-        if (ordinal === this.ordinalAfter(list.next)) list.next = this.#indexOf(ordinal, last);
+        const commandIndex = this.commandIndexAfter(list.next - 1);
+        if (commandIndex === this.commandIndexAfter(last)) return;
+        if (commandIndex === this.commandIndexAfter(list.next)) list.next = this.#indexOf(commandIndex, last);
         for (const entry of this.read(list.next, Math.min(last, list.next + PAGE_ENTRIES - 1), PAGE_BYTES)) {
           list.next = entry.index + 1;
           if (isListed(entry)) yield entry;
@@ -205,16 +205,16 @@ export class LogTail {
     this.#bytes = this.#entries.reduce((bytes, { size }) => bytes + size, 0);
   }
 
-  /** Returns the log index of the client command at position `ordinal`, searching up to index `last`. */
-  #indexOf(ordinal: number, last: LogIndex): LogIndex {
-    const isStored = this.#first > last || this.#at(this.#first).ordinal > ordinal;
+  /** Returns the log index of the client command with `commandIndex`, searching up to index `last`. */
+  #indexOf(commandIndex: number, last: LogIndex): LogIndex {
+    const isStored = this.#first > last || this.#at(this.#first).ordinal > commandIndex;
     let low = isStored ? this.#store.start.index + 1 : this.#first;
     let high = isStored ? Math.min(last, this.#first - 1) : last;
     while (low < high) {
       // Divide instead of shifting: after a restore, indexes have more than 32 bits.
       const middle = Math.ceil((low + high) / 2);
-      const before = isStored ? this.#store.ordinalAfter(middle - 1) : this.#at(middle).ordinal;
-      if (before <= ordinal) low = middle;
+      const before = isStored ? this.#store.commandIndexAfter(middle - 1) : this.#at(middle).ordinal;
+      if (before <= commandIndex) low = middle;
       else high = middle - 1;
     }
     return low;
@@ -231,7 +231,7 @@ export class LogTail {
 
   #truncate(from: LogIndex): void {
     if (from < this.#first) {
-      this.#commands = this.#store.ordinalAfter(from - 1);
+      this.#commands = this.#store.commandIndexAfter(from - 1);
       this.#entries = [];
       this.#gone = 0;
       this.#bytes = 0;
@@ -245,10 +245,10 @@ export class LogTail {
 }
 
 /** Builds a LogEntry field by field, so that entries share one object shape. Hundreds of thousands are built per second. */
-function stagedEntry(entry: Entry, data: Payload, ordinal: number): LogEntry {
+function stagedEntry(entry: Entry, data: Payload, commandIndex: number): LogEntry {
   const { index, term, kind, size, configuration } = entry;
-  if (configuration === undefined) return { index, term, kind, size, data, ordinal };
-  return { index, term, kind, size, configuration, data, ordinal };
+  if (configuration === undefined) return { index, term, kind, size, data, ordinal: commandIndex };
+  return { index, term, kind, size, configuration, data, ordinal: commandIndex };
 }
 
 /** The end of the log has been replaced while it was read. */

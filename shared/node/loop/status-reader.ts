@@ -60,7 +60,7 @@ export class StatusReader {
     const durableIndex = Math.min(view.durableIndex, raft.durableIndex);
     // Entries that a crash would lose are not shown, unless a majority holds them.
     const shownIndex = Math.max(durableIndex, view.commitIndex);
-    const commands = tail.ordinalAfter(shownIndex);
+    const commands = tail.commandIndexAfter(shownIndex);
     return {
       node: id,
       state: view.role,
@@ -68,7 +68,7 @@ export class StatusReader {
       leader: view.leader,
       log: this.#linesOf(tail.commandsUpTo(shownIndex, logLimit), summarize),
       logStart: Math.max(log.start.commands, commands - logLimit),
-      commitIndex: tail.ordinalAfter(view.commitIndex) - 1,
+      commitIndex: tail.commandIndexAfter(view.commitIndex) - 1,
       raft: {
         clusterId: directory.clusterId,
         storeId: log.storeId,

@@ -81,8 +81,8 @@ export class WorkHandler {
     const { committedConfiguration: committed, configurationIndex, role } = raft;
     if (committed && directory.clusterId === null) directory.bind(committed.clusterId);
     if (committed && configurationIndex >= first) directory.setCommitted(committed);
-    const end = tail.ordinalAfter(last);
-    const commands = { count: end - tail.ordinalAfter(first - 1), ordinal: end - 1 };
+    const end = tail.commandIndexAfter(last);
+    const commands = { count: end - tail.commandIndexAfter(first - 1), ordinal: end - 1 };
     reporter.committed(commands, role === "Leader", () => tail.range(first, last));
   }
 }

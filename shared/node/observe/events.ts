@@ -146,13 +146,13 @@ export type EntryStep = "appended" | "committed" | "applied";
 
 /**
  * Lets a logger count commands in bulk. It is called first with the size of a batch (`count`) and the position of the
- * batch's last command (`ordinal`). If it returns true, the node does not create an event for each command. That saving
+ * batch's last command (`commandIndex`). If it returns true, the node does not create an event for each command. That saving
  * matters at a hundred thousand commands per second.
  */
 export type EntryCounter = (
   step: EntryStep,
   count: number,
-  ordinal: number,
+  commandIndex: number,
   leader: boolean,
   now: number,
 ) => boolean;

@@ -40,9 +40,9 @@ export class LogLines {
   readonly #rate = new EntryRate();
   readonly #refusals = new RefusalFilter();
   readonly #lateWakes = new LateWakes();
-  /** The role and the ordinal that the next summary line shows besides its counts. */
+  /** The role and the command index that the next summary line shows besides its counts. */
   #leading = false;
-  #ordinal = -1;
+  #commandIndex = -1;
   /** The last "Waiting for a majority" event. */
   #awaited: { readonly now: number; readonly peers: readonly AwaitedPeer[] } | null = null;
 
@@ -84,11 +84,11 @@ export class LogLines {
   }
 
   /** An `EntryCounter`: counts commands when there are too many to show. */
-  count(step: EntryStep, count: number, ordinal: number, leader: boolean, now: number): boolean {
+  count(step: EntryStep, count: number, commandIndex: number, leader: boolean, now: number): boolean {
     if (this.#omitsCommands) return true;
     this.#sumUpEntries(now, false);
     if (!this.#rate.count(step, count)) return false;
-    this.#note(step, ordinal, leader);
+    this.#note(step, commandIndex, leader);
     return true;
   }
 
@@ -108,7 +108,7 @@ export class LogLines {
       event: "entries",
       ...counts,
       elapsedMs: Math.round(counts.elapsedMs),
-      index: this.#ordinal,
+      index: this.#commandIndex,
     }));
   }
 
@@ -121,12 +121,12 @@ export class LogLines {
     ].filter(([count]) => count !== 0);
     const said = parts.map(([count, what]) => `${count} ${what}`).join(", ") || "none appended";
     const seconds = (counts.elapsedMs / 1000).toFixed(1);
-    return `[${this.#leading ? "Leader" : "Node"} ${id}] Entries in ${seconds} s: ${said} (index=${this.#ordinal})`;
+    return `[${this.#leading ? "Leader" : "Node"} ${id}] Entries in ${seconds} s: ${said} (index=${this.#commandIndex})`;
   }
 
-  #note(step: EntryStep, ordinal: number, leader: boolean): void {
+  #note(step: EntryStep, commandIndex: number, leader: boolean): void {
     if (step === "appended") this.#leading = leader;
-    else this.#ordinal = Math.max(this.#ordinal, ordinal);
+    else this.#commandIndex = Math.max(this.#commandIndex, commandIndex);
   }
 
   #write(text: string, fields: () => Readonly<Record<string, unknown>>): void {

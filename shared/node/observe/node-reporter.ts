@@ -62,9 +62,9 @@ export class NodeReporter {
    * Passes the commands to the bulk counter. Returns true if no individual events are needed, because the commands were
    * counted or there is no event sink.
    */
-  #counts(step: EntryStep, count: number, ordinal: number, leader: boolean): boolean {
+  #counts(step: EntryStep, count: number, commandIndex: number, leader: boolean): boolean {
     if (count === 0) return true;
-    const isCounted = this.#counter?.(step, count, ordinal, leader, this.#now()) ?? false;
+    const isCounted = this.#counter?.(step, count, commandIndex, leader, this.#now()) ?? false;
     return isCounted || !this.#sink;
   }
 

@@ -32,8 +32,8 @@ export class UndecidedCommands implements Iterable<LogEntry> {
   get isEmpty(): boolean {
     const applied = this.#applied();
     if (applied >= this.#last) return true;
-    if (this.#tail.ordinalAfter(applied) < this.#tail.ordinalAfter(this.#last)) return false;
-    // The command counts above (ordinals) leave out session commands, which can change keys too. So search the remaining
+    if (this.#tail.commandIndexAfter(applied) < this.#tail.commandIndexAfter(this.#last)) return false;
+    // The command counts above leave out session commands, which can change keys too. So search the remaining
     // entries, from the end, for a command of any kind.
     while (this.#last > applied && this.#tail.read(this.#last, this.#last, 1)[0]!.kind !== "command")
       this.#last--;

@@ -208,7 +208,7 @@ describe("corruption at run time", () => {
     const damage = expect.objectContaining({ code: "storage-damaged" });
     expect(log.read(1, 4, 3)).toHaveLength(1);
     expect(() => log.read(1, 4, 1000)).toThrow(damage);
-    expect(() => log.ordinalAfter(2)).toThrow(damage);
+    expect(() => log.commandIndexAfter(2)).toThrow(damage);
     storage.sql.exec("DELETE FROM entries WHERE idx = 2");
     expect(() => log.read(2, 2, 1000)).toThrow(/entries, idx=2: the row is missing/);
     expect(() => log.read(1, 4, 1000)).toThrow(/entries, idx=2: the row is missing/);

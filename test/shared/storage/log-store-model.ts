@@ -62,7 +62,9 @@ export interface ModelStorage {
   crash(share: number): ModelStorage;
 }
 
-/** Compares LogStore with a plain array with ordinals, through truncations and crashes. `make` gives an empty storage. */
+/**
+ * Compares LogStore with a plain array with command indexes, through truncations and crashes. `make` gives an empty storage.
+ */
 export async function checkLogStore(
   make: () => ModelStorage | Promise<ModelStorage>,
   numRuns: number,
@@ -124,12 +126,12 @@ function entryOf({ kind, length }: Kind, index: number, term: number): Uncounted
   return command(index, term, new Uint8Array(length).fill(index));
 }
 
-function asStored(entry: UncountedEntry, ordinal: number): LogEntry {
+function asStored(entry: UncountedEntry, commandIndex: number): LogEntry {
   const bytes =
     entry.kind === "configuration"
       ? new TextEncoder().encode(JSON.stringify(entry.configuration))
       : entry.data.bytes;
-  return { ...entry, size: bytes.length, data: { ...entry.data, bytes }, ordinal };
+  return { ...entry, size: bytes.length, data: { ...entry.data, bytes }, ordinal: commandIndex };
 }
 
 function commandsIn(entries: readonly LogEntry[]): number {
@@ -154,7 +156,7 @@ function expectEqual(log: LogStore, { entries, applied, term, start }: Model): v
   expect(indexes.map((index) => log.termAt(index))).toEqual(
     indexes.map((index) => entries[index - 1]?.term ?? 0),
   );
-  expect(indexes.slice(start).map((index) => log.ordinalAfter(index))).toEqual(
+  expect(indexes.slice(start).map((index) => log.commandIndexAfter(index))).toEqual(
     indexes.slice(start).map((index) => commandsIn(entries.slice(0, index))),
   );
   if (last === start) return;

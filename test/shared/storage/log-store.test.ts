@@ -24,7 +24,7 @@ function reopen(storage: CrashingStorage): { storage: CrashingStorage; log: LogS
   return openA(storage.crash(() => 1, "all"));
 }
 
-function ordinals(entries: readonly LogEntry[]): number[] {
+function commandIndexes(entries: readonly LogEntry[]): number[] {
   return entries.map((entry) => entry.ordinal);
 }
 
@@ -151,7 +151,7 @@ describe("LogStore.open", () => {
     const found = reopen(storage).log;
     expect(found.lastIndex).toBe(3003);
     expect(found.read(1, 3003, Number.POSITIVE_INFINITY)).toHaveLength(3003);
-    expect(ordinals(found.read(2999, 3003, 3_000_050))).toEqual([2998, 2999, 3000]);
+    expect(commandIndexes(found.read(2999, 3003, 3_000_050))).toEqual([2998, 2999, 3000]);
   });
 });
 
@@ -166,9 +166,9 @@ describe("LogStore.append", () => {
       command(4, 2),
       command(5, 2),
     );
-    expect(ordinals(written)).toEqual([0, 0, 1, 1, 2]);
+    expect(commandIndexes(written)).toEqual([0, 0, 1, 1, 2]);
     expect(append({ storage, log }, command(6, 2))[0]!.ordinal).toBe(3);
-    expect([0, 1, 2, 3, 4, 5, 6].map((index) => log.ordinalAfter(index))).toEqual([0, 0, 1, 1, 2, 3, 4]);
+    expect([0, 1, 2, 3, 4, 5, 6].map((index) => log.commandIndexAfter(index))).toEqual([0, 0, 1, 1, 2, 3, 4]);
   });
 
   it("`append` replaces all entries from its first index on", () => {
@@ -184,7 +184,7 @@ describe("LogStore.append", () => {
         { term: 1, first: 1 },
         { term: 4, first: 3 },
       ]);
-      expect(log.ordinalAfter(3)).toBe(2);
+      expect(log.commandIndexAfter(3)).toBe(2);
       expect(new TextDecoder().decode(log.read(3, 3, 0)[0]!.data.bytes)).toBe("SET y=1");
     }
   });
@@ -195,7 +195,7 @@ describe("LogStore.append", () => {
     append(at, noop(1, 2));
     const { log } = reopen(at.storage);
     expect(log).toMatchObject({ lastIndex: 1, runs: [{ term: 2, first: 1 }] });
-    expect(log.ordinalAfter(1)).toBe(0);
+    expect(log.commandIndexAfter(1)).toBe(0);
   });
 
   it("`append` stores a configuration as the JSON body of its entry", () => {
@@ -274,7 +274,7 @@ describe("LogStore reads", () => {
     expect(found(1, 5)).toEqual([]);
     expect(found(0, 5)).toEqual([]);
     expect(found(6, 0)).toEqual([]);
-    expect(ordinals(at.log.commandsUpTo(6, 2))).toEqual([1, 2]);
+    expect(commandIndexes(at.log.commandsUpTo(6, 2))).toEqual([1, 2]);
   });
 
   it("`termAt` returns the term of every entry, and throws beyond the log", () => {

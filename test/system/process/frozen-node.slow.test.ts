@@ -76,7 +76,7 @@ test.for(NODE_TRANSPORTS)(
     }
     await running;
     expect(checkStore(recorder.calls)).toBeNull();
-    // The ordinals count each command that took effect.
+    // The command indexes count each command that took effect.
     expect((await cluster.converged()).commitIndex + 1).toBe(rounds.reduce((sum, count) => sum + count));
     // A timeout would have taken 15 s.
     expect(Math.max(...recorder.calls.map((call) => call.endedMs - call.invokedMs))).toBeLessThan(5_000);

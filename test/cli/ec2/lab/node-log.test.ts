@@ -49,10 +49,10 @@ describe.skipIf(IS_WINDOWS)("the scripts' filters", { tags: "long" }, () => {
     expect(stderr).toBe("");
     return readLog("A", stdout).lines;
   }
-  const entryLines = (cmd: string, ordinal: number) => [
+  const entryLines = (cmd: string, commandIndex: number) => [
     logText("A", { type: "entry-appended", cmd, term: 1, leader: true }),
     logText("A", { type: "entry-appended", cmd, term: 1, leader: false }),
-    logText("A", { type: "entry-committed", ordinal, leader: true }),
+    logText("A", { type: "entry-committed", ordinal: commandIndex, leader: true }),
     logText("A", { type: "entry-applied", cmd }),
   ];
 

@@ -11,7 +11,7 @@ interface Log {
   readonly lines: string[];
   report(now: number, ...traces: NodeEvent["trace"][]): void;
   poll(now: number): void;
-  count(step: EntryStep, count: number, ordinal: number, leader: boolean, now: number): boolean;
+  count(step: EntryStep, count: number, commandIndex: number, leader: boolean, now: number): boolean;
 }
 
 function logOf(id: string, options: { format?: "text" | "json"; verbose?: boolean } = {}): Log {
@@ -33,22 +33,26 @@ function logOf(id: string, options: { format?: "text" | "json"; verbose?: boolea
   };
 }
 
-const appended = (ordinal: number, leader: boolean, cmd = `SET x=${ordinal}`): NodeEvent["trace"] => ({
+const appended = (
+  commandIndex: number,
+  leader: boolean,
+  cmd = `SET x=${commandIndex}`,
+): NodeEvent["trace"] => ({
   type: "entry-appended",
   leader,
   term: 3,
-  ordinal,
+  ordinal: commandIndex,
   cmd,
 });
-const committed = (ordinal: number, leader = true): NodeEvent["trace"] => ({
+const committed = (commandIndex: number, leader = true): NodeEvent["trace"] => ({
   type: "entry-committed",
   leader,
-  ordinal,
-  index: ordinal + 2,
+  ordinal: commandIndex,
+  index: commandIndex + 2,
 });
-const applied = (ordinal: number, cmd = `SET x=${ordinal}`): NodeEvent["trace"] => ({
+const applied = (commandIndex: number, cmd = `SET x=${commandIndex}`): NodeEvent["trace"] => ({
   type: "entry-applied",
-  ordinal,
+  ordinal: commandIndex,
   cmd,
 });
 
@@ -200,11 +204,11 @@ describe("log output for Raft entries", () => {
 
   test("at a high write rate, one summary per second replaces the per-entry log lines until the rate drops", () => {
     const log = logOf("B");
-    let ordinal = 0;
+    let commandIndex = 0;
     const busyUntil = 5000;
     for (let now = 0; now < busyUntil; now += 1) {
-      log.report(now, appended(ordinal, true), committed(ordinal), applied(ordinal));
-      ordinal++;
+      log.report(now, appended(commandIndex, true), committed(commandIndex), applied(commandIndex));
+      commandIndex++;
     }
     for (let now = busyUntil; now < 8000; now += 250) log.poll(now);
     const single = log.lines.filter((line) => !line.includes("Entries in"));
@@ -214,8 +218,8 @@ describe("log output for Raft entries", () => {
     expect(summaries[0]).toBe(
       "[Leader B] Entries in 1.0 s: 1000 appended, 1000 committed, 1000 applied (index=1019)",
     );
-    expect(total(summaries, "applied")).toBe(ordinal - 20);
-    log.report(9000, appended(ordinal, true, "SET y=1"));
+    expect(total(summaries, "applied")).toBe(commandIndex - 20);
+    log.report(9000, appended(commandIndex, true, "SET y=1"));
     expect(log.lines.at(-1)).toBe("[Leader B] Append log entry SET y=1");
   });
 
@@ -296,17 +300,17 @@ test("counting commands in bulk produces the same log lines as reporting them on
     fc.property(options, fc.array(group, { maxLength: 40 }), (how, groups) => {
       const [one, many] = [logOf("B", how), logOf("B", how)];
       let now = 0;
-      let ordinal = 0;
+      let commandIndex = 0;
       let countedAny = false;
       for (const { step, size, leader, pauseMs } of groups) {
         now += pauseMs;
         const traces = Array.from({ length: size }, (_, at) => {
-          if (step === "appended") return appended(ordinal + at, leader);
-          return step === "committed" ? committed(ordinal + at, leader) : applied(ordinal + at);
+          if (step === "appended") return appended(commandIndex + at, leader);
+          return step === "committed" ? committed(commandIndex + at, leader) : applied(commandIndex + at);
         });
-        ordinal += size;
+        commandIndex += size;
         one.report(now, ...traces);
-        if (many.count(step, size, ordinal - 1, leader, now)) countedAny = true;
+        if (many.count(step, size, commandIndex - 1, leader, now)) countedAny = true;
         else many.report(now, ...traces);
       }
       for (const log of [one, many]) log.poll(now + 5000);
