@@ -200,8 +200,8 @@ export class LogInvariants {
 
   #electorateOf(configuration: Configuration | undefined, knowsBootstrap = true): Electorate {
     if (configuration === undefined) return this.#initialMembers;
-    const isFounded = this.committedLog[0]?.configuration?.clusterId === configuration.clusterId;
-    return electorateOf(configuration, isFounded && knowsBootstrap);
+    const isBootstrapped = this.committedLog[0]?.configuration?.clusterId === configuration.clusterId;
+    return electorateOf(configuration, isBootstrapped && knowsBootstrap);
   }
 
   committed(id: NodeId, index: LogIndex, previous: LogIndex): void {

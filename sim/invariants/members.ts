@@ -12,8 +12,8 @@ export function electorateOfSlots(slots: readonly (NodeId | null)[]): Electorate
   return { voters: slots.filter((id) => id !== null), quorum: Math.floor(slots.length / 2) + 1 };
 }
 
-export function electorateOf({ slots }: Configuration, isFounded: boolean): Electorate {
-  return electorateOfSlots(slots.map(({ id }) => id).filter((id) => id !== null || !isFounded));
+export function electorateOf({ slots }: Configuration, isBootstrapped: boolean): Electorate {
+  return electorateOfSlots(slots.map(({ id }) => id).filter((id) => id !== null || !isBootstrapped));
 }
 
 export function hasMajority({ voters, quorum }: Electorate, counts: (id: NodeId) => boolean): boolean {

@@ -50,7 +50,7 @@ test("a joining node gives up when no cluster has responded for 30 s", async () 
   expect(Math.round(time.now / 1000)).toBe(30);
 });
 
-test("a joining node that is never added is told to use --peers, in case the founders keep a slot for it", async () => {
+test("a joining node that is never added is told to use --peers, in case the initial members keep a slot for it", async () => {
   await expect(reported({})).rejects.toThrow("start it with --peers instead of --join");
 });
 

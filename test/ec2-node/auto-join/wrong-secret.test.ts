@@ -14,7 +14,7 @@ test.concurrent.for([
   ["in", "ABCD"],
   ["outside", "ABC"],
 ] as const)(
-  "with a wrong secret, an auto-join node %s its peer list founds no cluster, is not added and logs why",
+  "with a wrong secret, an auto-join node %s its peer list bootstraps no cluster, is not added and logs why",
   { tags: "long" },
   async ([, ownList], { sandbox, expect }) => {
     const ports = await sandbox.ports(4);

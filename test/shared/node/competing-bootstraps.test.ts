@@ -133,9 +133,9 @@ test("a node with an uncommitted bootstrap entry catches up through --join after
   const [world, A, B, C] = await withAbandonedBootstrap();
   for (const id of ["D", "E"]) await join(world, id, "B");
   await untilVoters(world, "A", "B", "C", "D", "E");
-  for (const founder of [B, C]) {
-    await remove(world, world.machine("D"), founder.id);
-    founder.crash();
+  for (const firstLeader of [B, C]) {
+    await remove(world, world.machine("D"), firstLeader.id);
+    firstLeader.crash();
   }
   A.peers = ["D"];
   A.joins = {};

@@ -105,7 +105,7 @@ export class MajorityWatch {
     const unreached = this.#others().flatMap(({ id, address, problem }) =>
       problem === null ? [] : [{ id, address, problem }],
     );
-    if (!this.#context.raft.isFounded) return size - unreached.length > size / 2 ? null : unreached;
+    if (!this.#context.raft.isBootstrapped) return size - unreached.length > size / 2 ? null : unreached;
     // Once the cluster's first entry is committed, only identified voters count towards a majority. Unclaimed voter slots do
     // not.
     const voters = this.#directory.known.memberIds();

@@ -22,7 +22,7 @@ const names = ({ view }: Solo) => view.configuration?.slots.map(({ id }) => id);
  * Returns the leader of a cluster of N, A and the unclaimed voter slots `open`. Its first entry is committed unless `fresh`
  * is set.
  */
-function founder(open: string[], fresh = false): Solo {
+function firstLeader(open: string[], fresh = false): Solo {
   const node = empty(configurationOf(["N", "A"], open));
   node.timeout();
   node.receive(preVoteReply("A", 1, true));
@@ -65,7 +65,7 @@ test("a node with an empty log votes for an unknown candidate that has a log, si
   expect(held(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: true }]);
 });
 
-const founded = (clusterId: string, term: number): Entry => ({
+const bootstrapEntry = (clusterId: string, term: number): Entry => ({
   index: 1,
   term,
   kind: "configuration",
@@ -75,42 +75,48 @@ const founded = (clusterId: string, term: number): Entry => ({
 
 test("a log with a client's entry and a committed first entry is not replaced by a rival cluster's log", () => {
   const node = new Solo({ log: [] });
-  const work = node.receive(append("A", 1, [0, 0], [founded("mine", 1), entry(2, 1)], { leaderCommit: 1 }));
+  const work = node.receive(
+    append("A", 1, [0, 0], [bootstrapEntry("mine", 1), entry(2, 1)], { leaderCommit: 1 }),
+  );
   expect(work.commit).toEqual({ first: 1, last: 1 });
-  const later = node.receive(append("B", 2, [0, 0], [founded("theirs", 2)], { logClusterId: "theirs" }));
+  const later = node.receive(
+    append("B", 2, [0, 0], [bootstrapEntry("theirs", 2)], { logClusterId: "theirs" }),
+  );
   expect([...later.send, ...later.sendAfter]).toEqual([]);
   expect(node.view).toMatchObject({ lastIndex: 2, configuration: { clusterId: "mine" } });
 });
 
 test("an uncommitted log is replaced entirely by a rival bootstrap entry, even one of the same term", () => {
   const node = new Solo({ log: [] });
-  node.receive(append("A", 1, [0, 0], [founded("mine", 1), entry(2, 1, "noop"), entry(3, 1, "noop")]));
+  node.receive(append("A", 1, [0, 0], [bootstrapEntry("mine", 1), entry(2, 1, "noop"), entry(3, 1, "noop")]));
   const refused = node.receive(append("B", 2, [1, 1], [], { logClusterId: "theirs" }));
   expect(held(refused, "AppendEntriesResponse")).toMatchObject([{ success: false, conflictIndex: 0 }]);
   expect(node.view.lastIndex).toBe(3);
-  const work = node.receive(append("B", 2, [0, 0], [founded("theirs", 1)], { logClusterId: "theirs" }));
+  const work = node.receive(
+    append("B", 2, [0, 0], [bootstrapEntry("theirs", 1)], { logClusterId: "theirs" }),
+  );
   expect(work.persist?.entries).toMatchObject([{ index: 1, configuration: { clusterId: "theirs" } }]);
   expect(node.view).toMatchObject({ lastIndex: 1, configuration: { clusterId: "theirs" } });
 });
 
 test("a committed bootstrap entry is never replaced", () => {
   const node = new Solo({ log: [] });
-  node.receive(append("A", 1, [0, 0], [founded("mine", 1)], { leaderCommit: 1 }));
+  node.receive(append("A", 1, [0, 0], [bootstrapEntry("mine", 1)], { leaderCommit: 1 }));
   const before = node.core.encode();
   expect(
-    node.receive(append("B", 5, [0, 0], [founded("theirs", 5)], { logClusterId: "theirs" })).send,
+    node.receive(append("B", 5, [0, 0], [bootstrapEntry("theirs", 5)], { logClusterId: "theirs" })).send,
   ).toEqual([]);
   expect(node.core.encode()).toBe(before.replace('"contradictedBy":null', '"contradictedBy":"B"'));
 });
 
 test("the first leader's first entry names the cluster and its members", () => {
-  const node = founder(["b"], true);
+  const node = firstLeader(["b"], true);
   expect(node.view).toMatchObject({ role: "Leader", lastIndex: 1, configurationIndex: 1 });
   expect(names(node)).toEqual(["N", "A", null]);
 });
 
 test("the configuration from peer discovery is ignored once the log has a configuration", () => {
-  const node = founder(["b"]);
+  const node = firstLeader(["b"]);
   node.step({ type: "discovered", configuration: configurationOf(["N", "X", "Y"]) });
   expect(names(node)).toEqual(["N", "A", null]);
 });
@@ -149,7 +155,7 @@ test.each([
 );
 
 test("a new member takes the unclaimed voter slot that has its address, or else the first unclaimed slot", () => {
-  const node = founder(["http://B", "http://C"].map((url) => url.replace("http://", "")));
+  const node = firstLeader(["http://B", "http://C"].map((url) => url.replace("http://", "")));
   const wide = empty(configurationOf(["N", "A", "X"], ["B", "C"]));
   expect(wide.view.configuration?.slots).toHaveLength(5);
   const five = leaderOf(wide);
@@ -173,7 +179,7 @@ function leaderOf(node: Solo): Solo {
 }
 
 test("a member that takes an unclaimed voter slot gets entries and counts towards commits at once", () => {
-  const node = founder(["B"]);
+  const node = firstLeader(["B"]);
   const work = node.step(claim("B"));
   expect(sent(work, "AppendEntries").map(({ to }) => to)).toEqual(["A", "B"]);
   node.persist();
@@ -181,7 +187,7 @@ test("a member that takes an unclaimed voter slot gets entries and counts toward
 });
 
 test("a leader fills no unclaimed voter slot before it has committed an entry of its own term", () => {
-  const node = founder(["B"]);
+  const node = firstLeader(["B"]);
   for (let i = 0; i < 10 && node.view.role === "Leader"; i++) node.timeout();
   node.timeout();
   node.receive(preVoteReply("A", 2, true));
@@ -196,9 +202,9 @@ test("a leader fills no unclaimed voter slot before it has committed an entry of
 });
 
 test.each([
-  ["before the leader has committed an entry of its term", () => founder(["B"], true), "B"],
-  ["if it comes from a member", () => founder(["B"]), "A"],
-  ["if it comes from the leader itself", () => founder(["B"]), "N"],
+  ["before the leader has committed an entry of its term", () => firstLeader(["B"], true), "B"],
+  ["if it comes from a member", () => firstLeader(["B"]), "A"],
+  ["if it comes from the leader itself", () => firstLeader(["B"]), "N"],
   ["if all slots are taken", () => leader(), "C"],
   ["at a follower", () => new Solo(), "B"],
 ])("a request for an unclaimed voter slot is rejected %s", (_when, make, id) => {
@@ -210,7 +216,7 @@ test.each([
 });
 
 test("a leader makes only one membership change at a time", () => {
-  const node = founder(["B", "C"].slice(0, 1));
+  const node = firstLeader(["B", "C"].slice(0, 1));
   node.step(claim("B"));
   node.step(claim("C"));
   expect(node.result.accepted).toBe(false);
@@ -249,7 +255,7 @@ test("when a node's whole log is replaced, the node falls back to the configurat
 });
 
 test("a node discards older configurations once it can no longer need them", () => {
-  const node = founder(["B"]);
+  const node = firstLeader(["B"]);
   node.step(claim("B"));
   node.persist();
   node.receive(ack("A", 1, 2), ack("B", 1, 2));

@@ -41,7 +41,7 @@ test.each([
 
 describe("clusters", () => {
   const other = { ...cluster, clusterId: "other" };
-  const founds = (tape: Tape, configuration = other) =>
+  const bootstraps = (tape: Tape, configuration = other) =>
     tape.add(
       ...wins(tape.node, 1, configuration.voters).map((record) =>
         record.event === "leader" ? { ...record, clusterId: configuration.clusterId } : record,
@@ -58,14 +58,14 @@ describe("clusters", () => {
 
   test("`verify` rejects one data directory in two clusters that both committed entries", async () => {
     const [a, b, c] = healthy();
-    const stray = founds(new Tape("D").open("started")).add(progress({ commit: 1 }));
+    const stray = bootstraps(new Tape("D").open("started")).add(progress({ commit: 1 }));
     expect(brokenRules(await verdictOf(a, b, c, stray))).toContain("one-cluster");
   });
 
   test("clusters that have no node in common are checked separately", async () => {
     const [a, b, c] = healthy();
     const unrelated = { ...other, voters: [["D", "storeD"]] as [string, string][] };
-    const stray = founds(new Tape("D").open("started"), unrelated).add(progress({ commit: 1 }));
+    const stray = bootstraps(new Tape("D").open("started"), unrelated).add(progress({ commit: 1 }));
     const verdict = await verdictOf(a, b, c, stray);
     expect(verdict.findings).toEqual([]);
     expect(verdict.clusters.map(({ clusterId }) => clusterId)).toEqual(["cluster", "other"]);
@@ -87,7 +87,7 @@ describe("clusters", () => {
 
   test("`verify` rejects two leaders that each bootstrap a cluster with the same term and the same voters", async () => {
     const [a, b, c] = healthy();
-    const rival = founds(new Tape("D").open("started"));
+    const rival = bootstraps(new Tape("D").open("started"));
     expect(brokenRules(await verdictOf(a, b, c, rival))).toContain("election-safety");
   });
 
@@ -101,17 +101,17 @@ describe("clusters", () => {
         ["C", "lost"],
       ] as [string, string][],
     };
-    const verdict = await verdictOf(a, b, c, founds(new Tape("D").open("started"), before));
+    const verdict = await verdictOf(a, b, c, bootstraps(new Tape("D").open("started"), before));
     expect(brokenRules(verdict)).not.toContain("election-safety");
   });
 
   test("`verify` lets a bootstrapping leader join another cluster if its first entry reached no peer", async () => {
     const a = new Tape("A").open("started").add(...wins("A", 2));
     const b = new Tape("B").open("started").add(...elects("C", 1).slice(0, -1), ...elects("A", 2));
-    const founding = { first: 1, last: 1, runs: [[1, 2]] as const, configurations: [cluster], durable: 1 };
-    for (const tape of [a, b]) tape.add(progress(founding), progress({ commit: 1 }));
-    const c = founds(new Tape("C").open("started")).add(...hears("A", 2));
-    c.add({ event: "truncated", from: 1, last: 1 }, progress({ ...founding, commit: 1 }));
+    const bootstrap = { first: 1, last: 1, runs: [[1, 2]] as const, configurations: [cluster], durable: 1 };
+    for (const tape of [a, b]) tape.add(progress(bootstrap), progress({ commit: 1 }));
+    const c = bootstraps(new Tape("C").open("started")).add(...hears("A", 2));
+    c.add({ event: "truncated", from: 1, last: 1 }, progress({ ...bootstrap, commit: 1 }));
     const verdict = await verdictOf(a, b, c);
     expect(verdict.findings).toEqual([]);
     expect(verdict.clusters.map(({ clusterId, commit }) => [clusterId, commit])).toEqual([
@@ -122,7 +122,7 @@ describe("clusters", () => {
 
   test("`verify` rejects a bootstrapping leader that joins another cluster after its own first entry was committed", async () => {
     const [a, b, c] = healthy();
-    const lone = founds(new Tape("D").open("started")).add(progress({ commit: 1 }));
+    const lone = bootstraps(new Tape("D").open("started")).add(progress({ commit: 1 }));
     lone.add(...hears("A", 2));
     lone.open("started", { ...healthyState("D"), term: 2, durableTerm: 2, vote: null }, { boot: 2 });
     expect(brokenRules(await verdictOf(a, b, c, lone))).toContain("committed-never-changes");
