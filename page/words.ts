@@ -24,11 +24,11 @@ export function clockTime(time: number): string {
   });
 }
 
-const MOMENT = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "long" });
+const TIMESTAMP = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "long" });
 
 /** A date and time in the browser's zone. A countdown would be wrong if the browser's clock differs from the leader's. */
-export function moment(time: number): string {
-  return MOMENT.format(time);
+export function timestamp(time: number): string {
+  return TIMESTAMP.format(time);
 }
 
 /** Shortens a client's text to at most `length` characters, and escapes its control characters. */

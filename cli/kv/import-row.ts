@@ -1,5 +1,5 @@
 import { checkKey } from "../../shared/client/calls/input.ts";
-import { isExpiresAt, MAX_EXPIRING_VALUE_BYTES, MOMENT_RANGE } from "../../shared/protocol/expiry.ts";
+import { EXPIRY_TIME_RANGE, isExpiresAt, MAX_EXPIRING_VALUE_BYTES } from "../../shared/protocol/expiry.ts";
 import { FLAGS_RANGE, parseFlags } from "../../shared/store/keys/flags.ts";
 import { bareName } from "../../shared/util/bare-name.ts";
 import type { ImportedKey } from "./calls.ts";
@@ -45,9 +45,10 @@ export function readRow(row: Row, at: number): ImportedKey {
     for (const [name, given] of row) checkField(name, given);
     if (!isDotKey(key)) checkKey(key);
     const put = { key, value: readValue(fields.get("value")), flags: readFlags(fields.get("flags")) };
-    const moment = fields.get("expiresat") ?? null;
-    if (moment === null) return put;
-    if (put.value.length <= MAX_EXPIRING_VALUE_BYTES) return { ...put, expiresAt: readMoment(moment) };
+    const expiryTime = fields.get("expiresat") ?? null;
+    if (expiryTime === null) return put;
+    if (put.value.length <= MAX_EXPIRING_VALUE_BYTES)
+      return { ...put, expiresAt: readExpiryTime(expiryTime) };
     throw new Error(
       `the value is ${put.value.length} bytes, but the limit for an expiring key is ${MAX_EXPIRING_VALUE_BYTES}`,
     );
@@ -68,10 +69,10 @@ function readValue(value: unknown): Uint8Array<ArrayBuffer> {
   throw new Error(`the value is ${bytes.length} bytes, but the limit is ${MAX_VALUE_BYTES}`);
 }
 
-function readMoment(moment: unknown): number {
-  const ms = moment instanceof NumberText ? Number(moment.digits) : null;
+function readExpiryTime(expiryTime: unknown): number {
+  const ms = expiryTime instanceof NumberText ? Number(expiryTime.digits) : null;
   if (isExpiresAt(ms)) return ms;
-  throw new Error(`"expiresAt" must be ${MOMENT_RANGE}`);
+  throw new Error(`"expiresAt" must be ${EXPIRY_TIME_RANGE}`);
 }
 
 function readFlags(flags: unknown): bigint {

@@ -4,12 +4,12 @@ import type { UserChoice } from "./simulation.ts";
 import type { SimScenario } from "./stage.ts";
 
 /**
- * A moment of a simulation, which is encoded in a URL fragment:
+ * A position in a simulation, which is encoded in a URL fragment:
  * `t=2350&seed=7&nodes=3&do=900:send::SET%20x%3D5,1200:stop:A&state=…&sum=…`. The time `t` comes first and the checksum
  * `sum` last, so a truncated link is detected. A link without `t`, such as `scenario=figure-8` or `seed=7`, needs no
  * checksum.
  */
-export interface SimMoment {
+export interface SimPosition {
   /** The scripted lesson, or null for free play without a script. */
   readonly scenario: SimScenario | null;
   readonly seed: number;
@@ -32,14 +32,14 @@ export const MAX_COMMAND = 40;
 const DAMAGED =
   "This link is damaged or incomplete, so it cannot be opened. Make sure that you copied the entire link.";
 
-export function beginning(scenario: SimScenario | null, seed: number, nodes = 3): SimMoment {
+export function beginning(scenario: SimScenario | null, seed: number, nodes = 3): SimPosition {
   const start = { choices: [], atMs: null, state: null };
   return scenario === null
     ? { ...start, scenario, seed, nodes }
     : { ...start, scenario, seed: scenario.seed ?? 1, nodes: scenario.nodes };
 }
 
-export function writeLink({ scenario, seed, nodes, choices, atMs, state }: SimMoment): string {
+export function writeLink({ scenario, seed, nodes, choices, atMs, state }: SimPosition): string {
   const setup = scenario === null ? `seed=${seed}&nodes=${nodes}` : `scenario=${scenario.name}`;
   if (atMs === null) return setup;
   const text = `t=${atMs}&${setup}${choices.length === 0 ? "" : `&do=${choices.map(writeChoice).join(",")}`}&state=${state}`;
@@ -73,19 +73,19 @@ function sumOf(text: string): string {
   return hashText(text).toString(36).slice(-6);
 }
 
-/** Parses a link. Returns the moment, or an error message. `seed` is the default for a link without a seed. */
-export function readLink(link: string, seed: number): SimMoment | string {
+/** Parses a link. Returns the position, or an error message. `seed` is the default for a link without a seed. */
+export function readLink(link: string, seed: number): SimPosition | string {
   if (link.length > MAX_LINK)
     return `This link is too long: it has ${link.length} characters, and the limit is ${MAX_LINK}.`;
   const pairs = link.split("&").filter((pair) => pair !== "");
   const fields = new Map(pairs.map((pair) => pair.split("=", 2) as [string, string | undefined]));
   if (fields.size === 0) return beginning(SCENARIOS[0]!, seed);
-  const isMoment = fields.has("t");
-  const known = isMoment
+  const isPosition = fields.has("t");
+  const known = isPosition
     ? ["t", "scenario", "seed", "nodes", "do", "state", "sum"]
     : ["scenario", "seed", "nodes"];
   if ([...fields].some(([name, value]) => !known.includes(name) || !value)) return DAMAGED;
-  if (isMoment && fields.get("sum") !== sumOf(link.slice(0, link.lastIndexOf("&sum=")))) return DAMAGED;
+  if (isPosition && fields.get("sum") !== sumOf(link.slice(0, link.lastIndexOf("&sum=")))) return DAMAGED;
   const name = fields.get("scenario");
   const scenario = SCENARIOS.find((one) => one.name === name) ?? null;
   if (name !== undefined && scenario === null)
@@ -101,7 +101,7 @@ export function readLink(link: string, seed: number): SimMoment | string {
   );
   if (ownSeed === null || atMs === null || !["3", "5"].includes(nodes) || !isInOrder) return DAMAGED;
   const start = beginning(scenario, ownSeed, Number(nodes));
-  return isMoment
+  return isPosition
     ? { ...start, atMs, choices: choices as UserChoice[], state: fields.get("state") ?? null }
     : start;
 }

@@ -1,4 +1,4 @@
-import type { SimMoment } from "./link.ts";
+import type { SimPosition } from "./link.ts";
 import { beginning, linkable, MAX_LINK, MAX_RUN_MS, readLink, writeLink } from "./link.ts";
 import type { Packet } from "./network.ts";
 import { SCENARIOS } from "./scenarios.ts";
@@ -27,7 +27,7 @@ export class Player {
   chosenNode: string | null = null;
   /** True while a lesson plays its first scenes by itself. */
   isOpening = false;
-  #moment!: SimMoment;
+  #position!: SimPosition;
   #lastSceneMs = 0;
   #chosenPacket: number | null = null;
   /** The part of a millisecond that has passed since `simulation.now`. */
@@ -39,10 +39,10 @@ export class Player {
   }
 
   open(link: string, seed: number): void {
-    const moment = readLink(link, seed);
-    this.load(typeof moment === "string" ? beginning(SCENARIOS[0]!, seed) : moment);
-    if (typeof moment === "string") this.notice = `${moment} Showing the first lesson instead.`;
-    else if (moment.state !== null && moment.state !== this.simulation.digest) {
+    const position = readLink(link, seed);
+    this.load(typeof position === "string" ? beginning(SCENARIOS[0]!, seed) : position);
+    if (typeof position === "string") this.notice = `${position} Showing the first lesson instead.`;
+    else if (position.state !== null && position.state !== this.simulation.digest) {
       this.notice =
         "This link was created with another release of Raft Lite. What you see may differ from what its author saw.";
     }
@@ -52,39 +52,39 @@ export class Player {
    * Loads a simulation. Free play and the first lesson start playing at once. Other lessons wait at their first scene, and a
    * link to a specific time opens paused.
    */
-  load(moment: SimMoment): void {
-    this.#moment = moment;
+  load(position: SimPosition): void {
+    this.#position = position;
     const rehearsal = this.#begin();
     while (rehearsal.isScripted && rehearsal.nextMs < MAX_RUN_MS) rehearsal.runTo(rehearsal.nextMs);
     this.firstMs = rehearsal.scenes[0]?.atMs ?? FREE_START_MS;
     this.sceneCount = rehearsal.scenes.length;
     this.#lastSceneMs = rehearsal.scenes.at(-1)?.atMs ?? 0;
-    this.lastMs = moment.choices.at(-1)?.atMs ?? 0;
+    this.lastMs = position.choices.at(-1)?.atMs ?? 0;
     this.hasTakenOver = false;
     this.notice = this.#chosenPacket = this.chosenNode = null;
-    this.goTo(moment.atMs ?? 0);
-    this.isOpening = moment.atMs === null && moment.scenario?.playsUpTo !== undefined;
-    this.isPlaying = this.isOpening || (moment.atMs === null && moment.scenario === null);
+    this.goTo(position.atMs ?? 0);
+    this.isOpening = position.atMs === null && position.scenario?.playsUpTo !== undefined;
+    this.isPlaying = this.isOpening || (position.atMs === null && position.scenario === null);
   }
 
-  #begin(choices: SimMoment["choices"] = []): Simulation {
-    const { seed, nodes, scenario } = this.#moment;
+  #begin(choices: SimPosition["choices"] = []): Simulation {
+    const { seed, nodes, scenario } = this.#position;
     return new Simulation(
       { seed, nodes, script: scenario?.script, hidesPreVotes: scenario?.hidesPreVotes },
       choices,
     );
   }
 
-  get moment(): SimMoment {
-    return { ...this.#moment, atMs: this.simulation.now, state: this.simulation.digest };
+  get position(): SimPosition {
+    return { ...this.#position, atMs: this.simulation.now, state: this.simulation.digest };
   }
 
-  get scenario(): SimMoment["scenario"] {
-    return this.#moment.scenario;
+  get scenario(): SimPosition["scenario"] {
+    return this.#position.scenario;
   }
 
   get link(): string {
-    return writeLink(this.moment);
+    return writeLink(this.position);
   }
 
   /** The simulated time for drawing, including fractions of a millisecond. */
@@ -117,7 +117,7 @@ export class Player {
   }
 
   /** The next lesson, or null after the last one, when free play follows. */
-  get nextLesson(): SimMoment["scenario"] {
+  get nextLesson(): SimPosition["scenario"] {
     return SCENARIOS[SCENARIOS.indexOf(this.scenario!) + 1] ?? null;
   }
 
@@ -126,7 +126,7 @@ export class Player {
    * loads the next lesson.
    */
   goOn(): void {
-    if (this.isAtLastScene) this.load(beginning(this.nextLesson, this.#moment.seed));
+    if (this.isAtLastScene) this.load(beginning(this.nextLesson, this.#position.seed));
     else if (this.isPlaying) this.play(Number.POSITIVE_INFINITY);
     else this.isPlaying = true;
   }
@@ -199,7 +199,7 @@ export class Player {
    */
   goTo(ms: number): void {
     this.pause();
-    this.simulation = this.#begin(this.#moment.choices);
+    this.simulation = this.#begin(this.#position.choices);
     this.simulation.runTo(Math.max(this.firstMs, ms));
     this.lastMs = Math.max(this.lastMs, this.simulation.now);
   }
@@ -212,16 +212,16 @@ export class Player {
       ...(action.type === "send" && { command: linkable(action.command) }),
       atMs: now,
     };
-    const choices = [...this.#moment.choices.filter(({ atMs }) => atMs <= now), choice];
+    const choices = [...this.#position.choices.filter(({ atMs }) => atMs <= now), choice];
     // Reject the action if the shareable URL would become too long. Keep 10 characters spare, because the URL also holds the
     // time and a state digest, which may get longer as the simulation plays on.
-    if (writeLink({ ...this.moment, choices }).length > MAX_LINK - 10) {
+    if (writeLink({ ...this.position, choices }).length > MAX_LINK - 10) {
       this.notice = "The link cannot store any more actions. Go back or press Reset.";
       return;
     }
     const { isPlaying } = this;
     this.hasTakenOver ||= action.type === "take-over";
-    this.#moment = { ...this.#moment, choices };
+    this.#position = { ...this.#position, choices };
     this.lastMs = now;
     this.notice = null;
     this.goTo(now);

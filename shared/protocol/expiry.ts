@@ -14,7 +14,7 @@ const MIN_EXPIRES_AT = 1_577_836_800_000;
 /** The latest timestamp that a Date can hold. */
 const MAX_EXPIRES_AT = 8.64e15;
 
-export const MOMENT_RANGE = "a whole number of milliseconds since 1970, and not before 2020";
+export const EXPIRY_TIME_RANGE = "a whole number of milliseconds since 1970, and not before 2020";
 
 export function isExpireInMs(ms: unknown): ms is number {
   return typeof ms === "number" && ms >= MIN_EXPIRE_IN_MS && ms <= MAX_EXPIRE_IN_MS;

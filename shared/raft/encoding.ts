@@ -9,7 +9,7 @@ export function clonePlain<Value>(value: Value): Value {
   return copy as Value;
 }
 
-const moments = new Set([
+const timestamps = new Set([
   "electionDeadline",
   "leaderContactAt",
   "heartbeatDeadline",
@@ -46,7 +46,7 @@ export function encodeState(state: RaftState): string {
     if (key === "now") return undefined;
     if (typeof value !== "number") return value;
     if (periodEnds.has(key)) return Math.max(0, value - now);
-    if (!moments.has(key)) return value;
+    if (!timestamps.has(key)) return value;
     // A quiesced node ignores its deadlines, so all its times are encoded as 0.
     return state.quiet ? 0 : value - now;
   });

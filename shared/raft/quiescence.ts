@@ -5,9 +5,9 @@ import {
   endQuiet,
   hardStateIsDurable,
   heartbeatMs,
-  momentWithin,
   randomBelow,
   recordLeaderLoss,
+  timeWithin,
   trace,
 } from "./core.ts";
 import type { Progress } from "./progress.ts";
@@ -267,5 +267,5 @@ function distrustsLeader({ settings, state }: Core): boolean {
 
 function campaignSoon(core: Core): void {
   recordLeaderLoss(core, "wake");
-  core.state.electionDeadline = momentWithin(core, wakeJitterMs);
+  core.state.electionDeadline = timeWithin(core, wakeJitterMs);
 }

@@ -60,7 +60,7 @@ export interface Expiries {
    * Returns the command with each TTL replaced by an expiry time, counted from `wallTime`. Never throws, and does not
    * modify `bytes`, which may be sent to another leader later.
    */
-  withMoments(schema: number, bytes: Uint8Array, wallTime: number): Uint8Array;
+  withExpiryTimes(schema: number, bytes: Uint8Array, wallTime: number): Uint8Array;
 
   // ---- keys that a read or a condition must not see ----
 

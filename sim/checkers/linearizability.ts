@@ -122,7 +122,7 @@ export function refute<Input, Output>(
 ): Refutation<Input, Output> | null {
   const inputs = calls.map(({ input }) => JSON.stringify(input));
   const areReads = calls.map(({ input, output }) => output !== undefined && model.isRead(input, output));
-  const moments = inOrder(calls);
+  const events = inOrder(calls);
   const start: SearchPoint = {
     configurations: [{ state: model.initial, done: [], read: [] }],
     open: [],
@@ -142,19 +142,19 @@ export function refute<Input, Output>(
     let end = -1;
     let failures = 0;
     let effort = lazy;
-    for (let moment = 0; moment < moments.length;) {
-      const next = pass(standings[moment] as SearchPoint, moments[moment]!, moment <= end ? effort : lazy);
+    for (let event = 0; event < events.length;) {
+      const next = pass(standings[event] as SearchPoint, events[event]!, event <= end ? effort : lazy);
       if (next.configurations.length > 0) {
-        moment++;
-        standings[moment] = next;
-        if (moment > end) failures = 0;
+        event++;
+        standings[event] = next;
+        if (event > end) failures = 0;
         continue;
       }
       const attempt = attempts[failures++];
       if (attempt === undefined) return false;
       effort = attempt.effort;
-      end = Math.max(end, moment);
-      moment = Math.max(0, end - attempt.back);
+      end = Math.max(end, event);
+      event = Math.max(0, end - attempt.back);
     }
     return true;
   }
@@ -162,11 +162,11 @@ export function refute<Input, Output>(
   /** Tries every order of the calls. Falls back to a limited search after `maxConfigurations` search states. */
   function exhaust(): Refutation<Input, Output> | null {
     let standing = start;
-    for (const moment of moments) {
-      const next = pass(standing, moment, isSpent() ? careful : thorough);
+    for (const event of events) {
+      const next = pass(standing, event, isSpent() ? careful : thorough);
       if (next.configurations.length === 0) {
         const states = new Set(standing.configurations.map(({ state }) => state));
-        const call = calls[moment.at] as Call<Input, Output>;
+        const call = calls[event.at] as Call<Input, Output>;
         return { call, states: [...states], isExhaustive: !isSpent() };
       }
       standing = next;
@@ -178,31 +178,31 @@ export function refute<Input, Output>(
     return tried > maxConfigurations;
   }
 
-  function pass(standing: SearchPoint, moment: CallEvent, effort: Effort): SearchPoint {
-    const { at, isReturn } = moment;
+  function pass(standing: SearchPoint, event: CallEvent, effort: Effort): SearchPoint {
+    const { at, isReturn } = event;
     const { open, openReads } = standing;
     const isRead = areReads[at];
     if (isReturn) {
-      const configurations = justInTime(standing, moment, effort);
+      const configurations = justInTime(standing, event, effort);
       if (isRead) return { configurations, open, openReads: openReads.filter((call) => call !== at) };
       return { configurations, open: open.filter((call) => call !== at), openReads };
     }
     if (!isRead) return { ...standing, open: [...open, at] };
-    const configurations = standing.configurations.map((each) => withReads(each, [at], moment));
+    const configurations = standing.configurations.map((each) => withReads(each, [at], event));
     return { configurations, open, openReads: [...openReads, at] };
   }
 
   /**
-   * Processes the response at `moment`: its call must have taken effect by now. Returns the search states in which it has.
+   * Processes the response at `event`: its call must have taken effect by now. Returns the search states in which it has.
    * Other pending calls may have to take effect first to explain the response. Of the calls that never get a response, as
    * few as possible are used, so that they remain available for later responses.
    */
   function justInTime(
     standing: SearchPoint,
-    moment: CallEvent,
+    event: CallEvent,
     { spare, takesFirst, ways }: Effort,
   ): SearchState[] {
-    const { at: due } = moment;
+    const { at: due } = event;
     const reached = new Frontier(calls, ways);
     const visited = new Frontier(calls, ways);
     for (const configuration of standing.configurations) {
@@ -221,8 +221,8 @@ export function refute<Input, Output>(
         for (const each of wave) take(each);
         // This loop is a breadth-first search: `take` appends new search states to `explored`, and the loop visits those
         // too.
-        for (const each of explored) for (const led of answered(each, standing, moment)) take(led);
-        wave = explored.flatMap((each) => unanswered(each, standing, moment, takesFirst));
+        for (const each of explored) for (const led of answered(each, standing, event)) take(led);
+        wave = explored.flatMap((each) => unanswered(each, standing, event, takesFirst));
       }
     }
     return reached.configurations();
@@ -232,11 +232,11 @@ export function refute<Input, Output>(
   function answered(
     configuration: SearchState,
     { open, openReads }: SearchPoint,
-    moment: CallEvent,
+    event: CallEvent,
   ): SearchState[] {
     return open.flatMap((at) => {
       if (calls[at]?.output === undefined) return [];
-      return ledBy(at, configuration, moment).map((led) => withReads(led, openReads, moment));
+      return ledBy(at, configuration, event).map((led) => withReads(led, openReads, event));
     });
   }
 
@@ -244,7 +244,7 @@ export function refute<Input, Output>(
   function unanswered(
     configuration: SearchState,
     { open, openReads }: SearchPoint,
-    moment: CallEvent,
+    event: CallEvent,
     takesFirst: boolean,
   ): SearchState[] {
     const texts = new Set<string>();
@@ -253,34 +253,33 @@ export function refute<Input, Output>(
       // If several unanswered calls have the same input, try only the first, because they are interchangeable.
       if (calls[at]?.output !== undefined || configuration.done.includes(at)) return [];
       if (!isNew(texts, inputs[at] as string)) return [];
-      return ledBy(at, configuration, moment).flatMap((led) => {
+      return ledBy(at, configuration, event).flatMap((led) => {
         // Skip an unanswered call that changes nothing: it cannot explain any response.
         if (led.state === configuration.state || (takesFirst && !isNew(states, led.state))) return [];
-        return [withReads(led, openReads, moment)];
+        return [withReads(led, openReads, event)];
       });
     });
   }
 
-  function ledBy(at: number, { state, done, read }: SearchState, moment: CallEvent): SearchState[] {
+  function ledBy(at: number, { state, done, read }: SearchState, event: CallEvent): SearchState[] {
     const { input, output, after } = calls[at] as Call<Input, Output>;
     if (done.includes(at)) return [];
     const isTooEarly = after?.some((call) => {
-      const hasReturned = (calls[call]?.returnedAt ?? 0) <= moment.position;
+      const hasReturned = (calls[call]?.returnedAt ?? 0) <= event.position;
       return !hasReturned && !read.includes(call) && !done.includes(call);
     });
     if (isTooEarly) return [];
-    const states = model.apply(state, input, output, moment.position);
+    const states = model.apply(state, input, output, event.position);
     return states.map((next) => ({ state: next, done: insert(done, at), read }));
   }
 
   /** Returns the search state after applying each of `reads` whose response matches the current model state. */
-  function withReads(configuration: SearchState, reads: readonly number[], moment: CallEvent): SearchState {
+  function withReads(configuration: SearchState, reads: readonly number[], event: CallEvent): SearchState {
     let { read } = configuration;
     for (const at of reads) {
       if (read.includes(at)) continue;
       const { input, output } = calls[at] as Call<Input, Output>;
-      if (model.apply(configuration.state, input, output, moment.position).length > 0)
-        read = insert(read, at);
+      if (model.apply(configuration.state, input, output, event.position).length > 0) read = insert(read, at);
     }
     return read === configuration.read ? configuration : { ...configuration, read };
   }
@@ -288,13 +287,13 @@ export function refute<Input, Output>(
 
 /** Returns the invocations and responses of all calls, sorted by their position in the history. */
 function inOrder(calls: readonly Call<unknown, unknown>[]): CallEvent[] {
-  const moments: CallEvent[] = [];
+  const events: CallEvent[] = [];
   calls.forEach(({ invokedAt, returnedAt }, at) => {
-    moments.push({ at, isReturn: false, position: invokedAt });
-    if (returnedAt !== Number.POSITIVE_INFINITY) moments.push({ at, isReturn: true, position: returnedAt });
+    events.push({ at, isReturn: false, position: invokedAt });
+    if (returnedAt !== Number.POSITIVE_INFINITY) events.push({ at, isReturn: true, position: returnedAt });
   });
   // At the same position, an invocation comes before an answer.
-  return moments.sort((a, b) => a.position - b.position || Number(a.isReturn) - Number(b.isReturn));
+  return events.sort((a, b) => a.position - b.position || Number(a.isReturn) - Number(b.isReturn));
 }
 
 /**

@@ -126,9 +126,9 @@ test.each([
 });
 
 test("a simulator URL from another release opens with a warning, and one past the simulated time limit is rejected", () => {
-  const { moment } = led();
-  expect(new Player(writeLink({ ...moment, state: "other" }), 0).notice).toContain("another release");
-  expect(readLink(writeLink({ ...moment, atMs: MAX_RUN_MS + 1 }), 0)).toMatch(/damaged/);
+  const { position } = led();
+  expect(new Player(writeLink({ ...position, state: "other" }), 0).notice).toContain("another release");
+  expect(readLink(writeLink({ ...position, atMs: MAX_RUN_MS + 1 }), 0)).toMatch(/damaged/);
 });
 
 test("the simulator refuses a user action that would make its shareable link too long", () => {

@@ -29,7 +29,7 @@ export interface InstanceScenario extends Pick<Scenario, "name" | "question"> {
 /** Lines this close to an election belong to it: the starts before it, and the followers' lines after it. */
 const AROUND_ELECTION_MS = 60_000;
 /** systemd logs a kill after it has sent the signal, so on a busy instance that line may come after its effects. */
-const SAME_MOMENT_MS = 500;
+const SIMULTANEOUS_MS = 500;
 
 const lastElection: InstanceScenario = {
   name: election.name,
@@ -84,7 +84,7 @@ const crashLeader: InstanceScenario = {
     const lines = await cluster.readNewLines();
     const killed = lines.find((line) => line.id === old.id && isKill(line));
     const elected = lines.find((line) => roleIn(line)?.state === "Leader" && line.id !== old.id);
-    if (killed && elected && elected.epochMs < killed.epochMs - SAME_MOMENT_MS) {
+    if (killed && elected && elected.epochMs < killed.epochMs - SIMULTANEOUS_MS) {
       throw new LeftOut(`${old.id} had already lost leadership when it was killed`);
     }
     const winner = elected === undefined ? leader : { id: elected.id, term: roleIn(elected)!.term };

@@ -1,8 +1,8 @@
 import {
+  EXPIRY_TIME_RANGE,
   isExpireInMs,
   isExpiresAt,
   MAX_EXPIRING_VALUE_BYTES,
-  MOMENT_RANGE,
   VALUE_TOO_LARGE,
 } from "../../protocol/expiry.ts";
 import { toBase64 } from "../../util/base64.ts";
@@ -20,7 +20,7 @@ export function expiryFields(operation: object): ExpiryFields | null {
   if (expiresAtMs !== undefined) {
     if (expireInMs !== undefined) throw badInput("bad-expiry", "pass a duration or an expiry time, not both");
     if (isExpiresAt(expiresAtMs)) return { expiresAt: expiresAtMs };
-    throw badInput("bad-expiry", `the expiry time must be ${MOMENT_RANGE}, got ${shown(expiresAtMs)}`);
+    throw badInput("bad-expiry", `the expiry time must be ${EXPIRY_TIME_RANGE}, got ${shown(expiresAtMs)}`);
   }
   if (expireInMs === undefined) return null;
   if (isExpireInMs(expireInMs)) return { expireIn: `${Math.ceil(expireInMs)}ms` };

@@ -21,7 +21,7 @@ export function currentIndex({ store, node }: IndexContext): number {
 }
 
 /** The store's indexes at the moment of a read. */
-export interface ReadMoment {
+export interface ReadIndexes {
   readonly current: number;
   /** The index of the last change to the key or prefix. */
   readonly changed: number;
@@ -30,11 +30,11 @@ export interface ReadMoment {
 }
 
 /** Captures the store's indexes for a read. `modifyIndex` is given if a single key was read and found. */
-export function readMoment(
+export function indexesOfRead(
   context: IndexContext,
   { key, form }: ReadRequest,
   modifyIndex?: number,
-): ReadMoment {
+): ReadIndexes {
   const { store } = context;
   const current = currentIndex(context);
   const isPresent = modifyIndex !== undefined;
@@ -44,11 +44,11 @@ export function readMoment(
 
 /**
  * Returns the X-Consul-Index for a read's response, which the client passes to its next blocking read. The data that was
- * read did not change between this index and `moment`, so that read misses no change. Where possible, writes to other keys
+ * read did not change between this index and `indexes.current`, so that read misses no change. Where possible, writes to other keys
  * do not move the index.
  */
-export function readIndex({ node }: IndexContext, asked: ReadRequest, moment: ReadMoment): number {
-  const { current, changed, isPresent } = moment;
+export function readIndex({ node }: IndexContext, asked: ReadRequest, indexes: ReadIndexes): number {
+  const { current, changed, isPresent } = indexes;
   if (asked.wantsStoreIndex) return current;
   const earliest = Math.max(node.firstIndex, changed);
   if (isPresent) return earliest;

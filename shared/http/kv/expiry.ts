@@ -1,5 +1,5 @@
 import type { RaftLiteError } from "../../errors.ts";
-import { isExpireInMs, isExpiresAt, MOMENT_RANGE } from "../../protocol/expiry.ts";
+import { EXPIRY_TIME_RANGE, isExpireInMs, isExpiresAt } from "../../protocol/expiry.ts";
 import type { Expiry } from "../../store/commands/operation-rules.ts";
 import { expiryDurationMs } from "../duration.ts";
 import { httpError } from "../http-error.ts";
@@ -34,7 +34,7 @@ export function expiryOfOperation(fields: Readonly<Record<string, unknown>>, pos
   }
   if (expireIn !== null) return duration('"expireIn"', expireIn, position);
   if (isExpiresAt(expiresAt)) return { atMs: expiresAt };
-  throw badExpiry(`invalid "expiresAt" value ${shown(expiresAt)}; expected ${MOMENT_RANGE}`, position);
+  throw badExpiry(`invalid "expiresAt" value ${shown(expiresAt)}; expected ${EXPIRY_TIME_RANGE}`, position);
 }
 
 function duration(name: string, given: unknown, position?: number): Expiry {

@@ -1,8 +1,8 @@
 import { getOrAdd } from "../../util/get-or-add.ts";
 import type { HttpContext } from "../context.ts";
 import { findOne, readReply } from "./answers.ts";
-import type { ReadMoment } from "./consul-index.ts";
-import { readMoment } from "./consul-index.ts";
+import type { ReadIndexes } from "./consul-index.ts";
+import { indexesOfRead } from "./consul-index.ts";
 import type { Evictable } from "./kept-bodies.ts";
 import { KeptBodies } from "./kept-bodies.ts";
 import type { ReadRequest } from "./kv-parameters.ts";
@@ -21,9 +21,9 @@ interface Answer {
   body: SharedList | Uint8Array | null;
   /** Set if one key was read and found. */
   readonly modifyIndex: number | undefined;
-  /** The store's `lastChange` when this answer was last known to be current. `moment` has the indexes of that time. */
+  /** The store's `lastChange` when this answer was last known to be current. `indexes` date from that time. */
   lastChange: number;
-  moment: ReadMoment;
+  indexes: ReadIndexes;
 }
 
 /** A distinct read (key or prefix, and response format) with its cached result. It exists while clients are making that read. */
@@ -45,7 +45,7 @@ class Question implements Evictable {
  * The result of the first time slice of a client's read: a complete body, or a reader of a shared list with its first chunk,
  * if ready.
  */
-type TakenAnswer = { readonly answer: Answer; readonly moment: ReadMoment } & (
+type TakenAnswer = { readonly answer: Answer; readonly indexes: ReadIndexes } & (
   | { readonly reader: null; readonly body: Uint8Array | null }
   | { readonly reader: ListReader; readonly piece: Piece | null }
 );
@@ -84,15 +84,15 @@ export class SharedAnswers {
     try {
       await pacer.turn();
       const taken = this.#take(question, asked, needed);
-      const { answer, moment, reader } = taken;
-      if (reader === null) return readReply(context, asked, taken.body, moment);
+      const { answer, indexes, reader } = taken;
+      if (reader === null) return readReply(context, asked, taken.body, indexes);
       const piece = taken.piece ?? (await reader.piece(pacer))!;
       if (!piece.endsList)
-        return readReply(context, asked, this.#stream(question, reader, hasWaited), moment);
+        return readReply(context, asked, this.#stream(question, reader, hasWaited), indexes);
       const body = piece.last === null ? null : piece.bytes;
       if (question.answer === answer && answer.body !== body) this.#keep(question, { ...answer, body });
       reader.leave();
-      return readReply(context, asked, body, moment);
+      return readReply(context, asked, body, indexes);
     } finally {
       this.#release(question);
     }
@@ -106,18 +106,18 @@ export class SharedAnswers {
       const known = question.answer;
       const answer =
         known !== null && this.#serves(known, asked, needed) ? known : this.#find(question, asked);
-      const { body, moment } = answer;
+      const { body, indexes } = answer;
       steps = stepsRead();
       if (!(body instanceof SharedList)) {
         // Charge the pacer for sending the body. A newly computed body also had to be encoded, which takes about twice as
         // long as sending, so it costs three times as much in total.
         steps += stepsToSend(body) * (answer === known ? 1 : 3);
-        return { answer, moment, reader: null, body };
+        return { answer, indexes, reader: null, body };
       }
       const reader = new ListReader(body);
       const worked = reader.work();
       steps += worked.steps;
-      return { answer, moment, reader, piece: worked.piece };
+      return { answer, indexes, reader, piece: worked.piece };
     } finally {
       this.#context.pacer.done(steps);
     }
@@ -138,7 +138,7 @@ export class SharedAnswers {
         : store.lastChangeOf(asked.key) > lastChange);
     if (hasChanged) return lastChange >= needed;
     answer.lastChange = store.lastChange;
-    answer.moment = readMoment(this.#context, asked, answer.modifyIndex);
+    answer.indexes = indexesOfRead(this.#context, asked, answer.modifyIndex);
     return true;
   }
 
@@ -149,16 +149,16 @@ export class SharedAnswers {
     const { lastChange } = store;
     if (!isList(asked.form)) {
       const { body, modifyIndex } = findOne(context, asked);
-      const moment = readMoment(context, asked, modifyIndex);
+      const indexes = indexesOfRead(context, asked, modifyIndex);
       const bytes = typeof body === "string" ? encoder.encode(body) : body;
-      return this.#keep(question, { body: bytes, modifyIndex, lastChange, moment });
+      return this.#keep(question, { body: bytes, modifyIndex, lastChange, indexes });
     }
-    const moment = readMoment(context, asked);
+    const indexes = indexesOfRead(context, asked);
     const list = withoutExpired(store, asked.expiredUpTo, () => store.openList(asked.key));
     const { form } = asked;
     const body = new SharedList(list, this.#kept, (after) => new PieceMaker(store, list, form, after));
     this.#kept.evict(question);
-    question.answer = { body, modifyIndex: undefined, lastChange, moment };
+    question.answer = { body, modifyIndex: undefined, lastChange, indexes };
     return question.answer;
   }
 

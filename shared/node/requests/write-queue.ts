@@ -12,7 +12,7 @@ import { MAX_KEYS_PER_PREFIX } from "./apply-backlog.ts";
 import type { Due } from "./deadline-queue.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
 import { MAX_WAITING } from "./refusals.ts";
-import type { Moment } from "./write-window.ts";
+import type { LoadSample } from "./write-window.ts";
 import { WriteWindow } from "./write-window.ts";
 
 type WriteQueueContext = Uses<"applier" | "busyMs" | "clock" | "kind" | "options" | "schedule"> & {
@@ -123,14 +123,14 @@ export class WriteQueue {
     const { length } = command.bytes;
     const changes = this.#store?.changesIn(command, MAX_KEYS_PER_PREFIX) ?? length / BYTES_PER_OPERATION;
     const cost = changes + Math.ceil(length / BYTES_PER_CHANGE);
-    const inFlight = this.#window.begin(cost, this.#takeMoment());
+    const inFlight = this.#window.begin(cost, this.#takeSample());
     this.#bytesInFlight += length;
     const end = (hasSucceeded: boolean) => (): void => {
       this.#bytesInFlight -= length;
-      const moment = this.#takeMoment();
-      this.#window.end(inFlight, moment, hasSucceeded);
-      if (!hasSucceeded && waitedMs > timeoutMs && moment.now >= inFlight.now + timeoutMs)
-        this.#overloadedUntil = moment.now + OVERLOAD_MS;
+      const sample = this.#takeSample();
+      this.#window.end(inFlight, sample, hasSucceeded);
+      if (!hasSucceeded && waitedMs > timeoutMs && sample.now >= inFlight.now + timeoutMs)
+        this.#overloadedUntil = sample.now + OVERLOAD_MS;
       if (this.#line.size > 0) this.#context.schedule();
     };
     outcome.then(end(true), end(false));
@@ -203,7 +203,7 @@ export class WriteQueue {
     return deadline - now < Math.min(2 * this.#window.latencyMs, options.timeoutMs / 2);
   }
 
-  #takeMoment(): Moment {
+  #takeSample(): LoadSample {
     const context = this.#context;
     const { clock, applier, longestTurnWaitMs: turnWaitMs } = context;
     context.longestTurnWaitMs = 0;

@@ -21,17 +21,17 @@ const NEARLY_SMALL_COST = 2 * REQUEST_COST;
 /** Even a tenth of a core changes a key in less time. The rest of a longer flight was spent on work that is not counted. */
 const MAX_MS_PER_COST = 0.5;
 
-export interface Moment {
+export interface LoadSample {
   readonly now: number;
   /** See `Clock.busyMs`. */
   readonly busyMs: number;
   /** The entries and reads that the node has served. */
   readonly requests: number;
-  /** The longest that a turn of the node's loop has waited for the event loop, since the previous moment. */
+  /** The longest that a turn of the node's loop has waited for the event loop, since the previous sample. */
   readonly turnWaitMs: number;
 }
 
-export interface WriteInFlight extends Moment {
+export interface WriteInFlight extends LoadSample {
   readonly cost: number;
   /** The cost and the number of all writes that were in flight with this one when it began. */
   readonly totalCost: number;
@@ -72,31 +72,31 @@ export class WriteWindow {
     return this.#count < this.#limits.minWrites || this.#cost < this.#size;
   }
 
-  begin(cost: number, moment: Moment): WriteInFlight {
-    const { now, turnWaitMs } = moment;
+  begin(cost: number, sample: LoadSample): WriteInFlight {
+    const { now, turnWaitMs } = sample;
     if (this.#count === 0 && now > this.#endedAt + FORGET_AFTER_MS) {
       this.#size = Math.min(this.#size, this.#limits.firstWindow);
       this.#turnWait = { since: now, longestMs: 0, previousMs: 0 };
     } else this.#turnWait.longestMs = Math.max(this.#turnWait.longestMs, turnWaitMs);
     this.#cost += cost;
     this.#count++;
-    return { ...moment, cost, totalCost: this.#cost, count: this.#count };
+    return { ...sample, cost, totalCost: this.#cost, count: this.#count };
   }
 
   /** A failed write would have taken at least as long as it did, so it can only shrink the window. */
-  end(write: WriteInFlight, moment: Moment, hasSucceeded: boolean): void {
-    const latencyMs = moment.now - write.now;
-    const ownShare = this.#shareOfWork(write, moment);
+  end(write: WriteInFlight, sample: LoadSample, hasSucceeded: boolean): void {
+    const latencyMs = sample.now - write.now;
+    const ownShare = this.#shareOfWork(write, sample);
     if (hasSucceeded) {
       this.latencyMs = latencyMs;
-      this.#aloneMs = this.#measureAlone(write, latencyMs, moment.busyMs - write.busyMs, ownShare);
+      this.#aloneMs = this.#measureAlone(write, latencyMs, sample.busyMs - write.busyMs, ownShare);
     }
     this.#cost -= write.cost;
     this.#count--;
-    this.#endedAt = moment.now;
+    this.#endedAt = sample.now;
     // The wait for other requests shows in every flight. Their CPU time would overstate it: reads also fill the time in which
     // large writes queue for a disk.
-    const othersMs = (1 - ownShare) * Math.min(latencyMs, TURNS_PER_WRITE * this.#turnWaitMs(write, moment));
+    const othersMs = (1 - ownShare) * Math.min(latencyMs, TURNS_PER_WRITE * this.#turnWaitMs(write, sample));
     const allowedMs = QUEUE_MS + PIPELINE_DEPTH * Math.max(this.#aloneMs, othersMs);
     const factor = Math.min(MAX_GROWTH, allowedMs / latencyMs);
     if (factor < 1) this.#size = Math.min(this.#size, factor * write.totalCost);
@@ -118,7 +118,7 @@ export class WriteWindow {
   }
 
   /** Estimates the share of large writes in the node's work while `write` was in flight. */
-  #shareOfWork(write: WriteInFlight, { now, requests }: Moment): number {
+  #shareOfWork(write: WriteInFlight, { now, requests }: LoadSample): number {
     const cost = Math.max(write.totalCost, this.#cost);
     const count = Math.max(write.count, this.#count);
     const own = cost * Math.max(1, cost / count / NEARLY_SMALL_COST);
@@ -127,7 +127,7 @@ export class WriteWindow {
   }
 
   /** Returns the longest wait of a turn while `write` was in flight, or in the flight before. */
-  #turnWaitMs(write: WriteInFlight, { now, turnWaitMs }: Moment): number {
+  #turnWaitMs(write: WriteInFlight, { now, turnWaitMs }: LoadSample): number {
     const wait = this.#turnWait;
     wait.longestMs = Math.max(wait.longestMs, turnWaitMs);
     if (write.now >= wait.since) this.#turnWait = { since: now, longestMs: 0, previousMs: wait.longestMs };

@@ -1,9 +1,9 @@
 import { RaftLiteError } from "../../errors.ts";
 import {
+  EXPIRY_TIME_RANGE,
   isExpireInMs,
   isExpiresAt,
   MAX_EXPIRING_VALUE_BYTES,
-  MOMENT_RANGE,
   VALUE_TOO_LARGE,
 } from "../../protocol/expiry.ts";
 import { checkEncodedKey } from "../keys/keys.ts";
@@ -27,7 +27,7 @@ export const HAS_CAS = 0x10;
 
 /** The bits in a put's kind byte that say that a duration or an expiry time follows. Valid only in a batch `WITH_EXPIRY`. */
 export const HAS_DURATION = 0x40;
-export const HAS_MOMENT = 0x80;
+export const HAS_EXPIRY_TIME = 0x80;
 
 /**
  * When a key expires: `inMs` milliseconds (1 s to 10 years) after the time of the put's log entry, or at `atMs` milliseconds
@@ -48,7 +48,7 @@ function problemOf(expiry: Expiry): string | null {
   if (typeof expiry !== "object" || expiry === null || "inMs" in expiry === "atMs" in expiry)
     return "an expiry has either inMs or atMs";
   if ("inMs" in expiry) return isExpireInMs(expiry.inMs) ? null : "the duration is not from 1 s to 10 years";
-  return isExpiresAt(expiry.atMs) ? null : `the moment of expiry is not ${MOMENT_RANGE}`;
+  return isExpiresAt(expiry.atMs) ? null : `the moment of expiry is not ${EXPIRY_TIME_RANGE}`;
 }
 
 export function checkCount(count: number): void {

@@ -11,7 +11,7 @@ import {
   DELETE_PREFIX,
   HAS_CAS,
   HAS_DURATION,
-  HAS_MOMENT,
+  HAS_EXPIRY_TIME,
   PUT,
   WIDE_FLAGS,
   WITH_EXPIRY,
@@ -121,7 +121,7 @@ function writeOperation(operation: Operation | TextPut, position: number, isWide
 
 function checkedExpiryBit(expiry: Expiry, { value }: PutOperation | TextPut, position: number): number {
   checkExpiry(expiry, (typeof value === "string" ? new TextEncoder().encode(value) : value).length, position);
-  return "inMs" in expiry ? HAS_DURATION : HAS_MOMENT;
+  return "inMs" in expiry ? HAS_DURATION : HAS_EXPIRY_TIME;
 }
 
 function kindOf(operation: Operation | TextPut): OperationKind {

@@ -2,7 +2,7 @@ import { damaged } from "../../storage/entry-row.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import { decodeKey } from "../keys/bytes.ts";
 import type { ExpiringKey } from "../keys/expiring-key.ts";
-import { byMoment, expiringKey } from "../keys/expiring-key.ts";
+import { byExpiryTime, expiringKey } from "../keys/expiring-key.ts";
 import type { PrefixDeletions } from "../keys/prefix-deletions.ts";
 import { isDeleted } from "../memory/expiry-index.ts";
 import type { KeyCache } from "../memory/key-cache.ts";
@@ -95,7 +95,7 @@ export class ExpiryOpening {
   }
 
   *#insert(keys: ExpiringKey[]): Generator<void, void> {
-    keys.sort(byMoment);
+    keys.sort(byExpiryTime);
     for (let first = 0; first < keys.length; first += ROWS_PER_STEP) {
       this.#write(() => this.#table.insert(keys.slice(first, first + ROWS_PER_STEP)));
       yield;

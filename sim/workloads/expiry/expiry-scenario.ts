@@ -29,7 +29,7 @@ const SHARE_OF_EXPIRING_PUTS = 0.6;
 
 /**
  * The store's usual clients, with an expiry on many of their puts. A reference store follows the log, and each expiry entry
- * is checked against it. Some moments are past or near, so that expiries race with later puts.
+ * is checked against it. Some expiry times are past or near, so that expiries race with later puts.
  */
 export class ExpiryScenario implements WorkloadScenario {
   readonly clients: Clients<KeyValueStore, KeyValueOperation>;

@@ -3,11 +3,11 @@ import { decodeOperations } from "../../../shared/store/commands/placed-operatio
 import type { SimulatedCluster } from "../../cluster/machine.ts";
 import type { CommittedCommand } from "../../invariants/committed-log.ts";
 
-/** How much later than its TTL a key's moment may be. */
+/** How much later than its TTL a key's expiry time may be. */
 const TOLERATED_MS = 1000;
 
 /**
- * Compares the moments in the log with the TTLs that clients asked for. The leader appended a put between the client's
+ * Compares the expiry times in the log with the TTLs that clients asked for. The leader appended a put between the client's
  * request and the commit, so the TTL must count from a time that its clock showed in between.
  */
 export class TtlCheck {

@@ -28,13 +28,13 @@ export function refuteOrder(calls: readonly StoreCall[], revisions: Revisions): 
 }
 
 function refuteRealTime(placed: readonly Placed[]): string | null {
-  const moments = placed.flatMap((each) => [
+  const events = placed.flatMap((each) => [
     { each, position: each.call.invokedAt, isEnd: false },
     ...(each.call.answer === null ? [] : [{ each, position: each.call.endedAt, isEnd: true }]),
   ]);
-  moments.sort((a, b) => a.position - b.position || Number(a.isEnd) - Number(b.isEnd));
+  events.sort((a, b) => a.position - b.position || Number(a.isEnd) - Number(b.isEnd));
   let newest: Placed | null = null;
-  for (const { each, isEnd } of moments) {
+  for (const { each, isEnd } of events) {
     const { call, index } = each;
     if (isEnd) {
       if (newest === null || index > newest.index) newest = each;

@@ -237,9 +237,9 @@ test("the linearizability checker agrees with a brute-force search", { tags: "lo
 /** Generates up to six randomly overlapping operations, with few distinct values and arbitrary responses. */
 function drawHistory(random: Random): RegisterCall[] {
   const count = random.int(2, 6);
-  const moments = random.shuffle(Array.from({ length: 2 * count }, (_, moment) => moment));
+  const events = random.shuffle(Array.from({ length: 2 * count }, (_, event) => event));
   return Array.from({ length: count }, (_, at): RegisterCall => {
-    const pair = [moments[2 * at] as number, moments[2 * at + 1] as number];
+    const pair = [events[2 * at] as number, events[2 * at + 1] as number];
     const value = random.pick(["a", "b", "c"]);
     const [input, answers] = random.pick<[RegisterOperation, unknown[]]>([
       [{ verb: "SET", value }, ["OK"]],

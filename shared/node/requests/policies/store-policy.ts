@@ -90,7 +90,11 @@ export class StorePolicy extends CustomPolicy {
    * must apply an entry alike. Duplicates are recognised by their origin, so the changed bytes do not affect retries.
    */
   #byWallClock(command: Payload): Payload {
-    const bytes = this.#store.expiries.withMoments(command.schema, command.bytes, this.context.lastWallTime);
+    const bytes = this.#store.expiries.withExpiryTimes(
+      command.schema,
+      command.bytes,
+      this.context.lastWallTime,
+    );
     return { ...command, bytes };
   }
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { DEFAULT_WRITE_QUEUE_LIMITS } from "../../../../shared/node/defaults.ts";
-import type { Moment, WriteInFlight } from "../../../../shared/node/requests/write-window.ts";
+import type { LoadSample, WriteInFlight } from "../../../../shared/node/requests/write-window.ts";
 import { WriteWindow } from "../../../../shared/node/requests/write-window.ts";
 
 const COST = 100;
@@ -20,15 +20,15 @@ function steadyState(...clusters: Cluster[]): { usedShare: number; maxLatencyMs:
   let [ended, measured, maxLatencyMs, credit] = [0, 0, 0, 0];
   for (let now = 0; now < 20_000 * clusters.length; now++) {
     const { idleMs, speed } = clusters[Math.floor(now / 20_000)]!;
-    const moment = { ...IDLE, now };
+    const sample = { ...IDLE, now };
     const isReady = () => ended < writes.length && writes[ended]!.now + idleMs <= now;
     for (credit = isReady() ? credit + speed : 0; credit >= COST && isReady(); credit -= COST) {
-      window.end(writes[ended++]!, moment, true);
+      window.end(writes[ended++]!, sample, true);
       if (now < 20_000 * clusters.length - 5000) continue;
       measured += COST;
       maxLatencyMs = Math.max(maxLatencyMs, window.latencyMs);
     }
-    while (window.isOpen) writes.push(window.begin(COST, moment));
+    while (window.isOpen) writes.push(window.begin(COST, sample));
   }
   return { usedShare: measured / 5000 / clusters.at(-1)!.speed, maxLatencyMs };
 }
@@ -63,7 +63,7 @@ function flight(
   window: WriteWindow,
   now: number,
   latencyMs: number,
-  { ok = true, ...meanwhile }: Partial<Moment> & { ok?: boolean } = {},
+  { ok = true, ...meanwhile }: Partial<LoadSample> & { ok?: boolean } = {},
 ): number {
   const writes = [];
   while (window.isOpen) writes.push(window.begin(4096, { ...IDLE, now }));
@@ -91,15 +91,15 @@ test.for([
  */
 function flightsBeside(beside: (writes: number) => { ms: number; requests: number; turnWaitMs: number }) {
   const window = new WriteWindow({ ...DEFAULT_WRITE_QUEUE_LIMITS, firstWindow: 18 });
-  const moment = { ...IDLE, now: 0 };
+  const sample = { ...IDLE, now: 0 };
   return Array.from({ length: 30 }, (_, round) => {
     const writes = [];
-    while (window.isOpen) writes.push(window.begin(18, { ...moment, turnWaitMs: 0 }));
+    while (window.isOpen) writes.push(window.begin(18, { ...sample, turnWaitMs: 0 }));
     const { ms, requests, turnWaitMs } =
       round < 15 ? { ms: writes.length, requests: 0, turnWaitMs: 0 } : beside(writes.length);
-    Object.assign(moment, { now: moment.now + ms, busyMs: moment.busyMs + ms, turnWaitMs });
-    moment.requests += requests + writes.length;
-    for (const write of writes) window.end(write, moment, true);
+    Object.assign(sample, { now: sample.now + ms, busyMs: sample.busyMs + ms, turnWaitMs });
+    sample.requests += requests + writes.length;
+    for (const write of writes) window.end(write, sample, true);
     return writes.length;
   }).slice(15);
 }

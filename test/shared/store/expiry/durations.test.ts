@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { TEXT_SCHEMA } from "../../../../shared/storage/entry.ts";
-import { withMoments } from "../../../../shared/store/commands/durations.ts";
+import { withExpiryTimes } from "../../../../shared/store/commands/durations.ts";
 import type { Operation } from "../../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { del, put } from "../support.ts";
@@ -19,7 +19,7 @@ test("only the durations of a batch change, and the given bytes stay as they are
       { ...expiring("wide", second), flags: 0, exactFlags: "18446744073709551615" },
     );
   const given = batch({ inMs: 1000 }, { inMs: 5000 });
-  expect(withMoments(OPERATIONS_SCHEMA, given, START)).toEqual(
+  expect(withExpiryTimes(OPERATIONS_SCHEMA, given, START)).toEqual(
     batch({ atMs: START + 1000 }, { atMs: START + 5000 }),
   );
   expect(given).toEqual(batch({ inMs: 1000 }, { inMs: 5000 }));
@@ -27,7 +27,7 @@ test("only the durations of a batch change, and the given bytes stay as they are
 
 test("a duration stays if its moment would be before 2020", () => {
   const given = encode(expiring("a", { inMs: 4999 }), expiring("b", { inMs: 5000 }));
-  expect(withMoments(OPERATIONS_SCHEMA, given, YEAR_2020 - 5000)).toEqual(
+  expect(withExpiryTimes(OPERATIONS_SCHEMA, given, YEAR_2020 - 5000)).toEqual(
     encode(expiring("a", { inMs: 4999 }), expiring("b", { atMs: YEAR_2020 })),
   );
 });
@@ -38,5 +38,5 @@ test.each([
   ["a malformed batch", OPERATIONS_SCHEMA, encode(expiring("a", { inMs: 1000 })).slice(0, -1)],
   ["another schema's command", TEXT_SCHEMA, encode(expiring("a", { inMs: 1000 }))],
 ])("%s is not rewritten", (_, schema, bytes) => {
-  expect(withMoments(schema, bytes, START)).toBe(bytes);
+  expect(withExpiryTimes(schema, bytes, START)).toBe(bytes);
 });
