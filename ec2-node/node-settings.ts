@@ -41,7 +41,7 @@ export interface NodeSettings {
   /** The base URL at which other nodes reach this node. It overrides this node's address in their peer lists. */
   readonly advertise: string | null;
   readonly timings: Timings;
-  /** While this node leads, the cluster goes quiet after this much idle time. 0 means never. */
+  /** While this node leads, the cluster quiesces after this much idle time. 0 means never. */
   readonly quiesceAfterMs: number;
   readonly electionPriority: ElectionPriority;
   /** The credential that protects the Raft routes between nodes. */

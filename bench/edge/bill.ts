@@ -86,8 +86,8 @@ export function monthOf(usage: Usage, seconds: number): Usage {
 }
 
 /**
- * Returns the usage of a month in which a quiet cluster is woken every `everySeconds`. `cycle` is the measured
- * usage from one wake-up until the cluster is quiet again. Throws if that cycle is longer than `everySeconds`: the cluster
+ * Returns the usage of a month in which a quiesced cluster is woken every `everySeconds`. `cycle` is the measured
+ * usage from one wake-up until the cluster is quiesced again. Throws if that cycle is longer than `everySeconds`: the cluster
  * would then never quiesce, so the measurement does not apply.
  */
 export function monthOfCycles(cycle: Usage, cycleSeconds: number, everySeconds: number): Usage {

@@ -98,7 +98,7 @@ export async function findTarget(ask: Ask, cluster: ChaosCluster, name: string):
 }
 
 /**
- * Finds the current leader by sending a read, whose response names the leader. A read wakes a quiet cluster and
+ * Finds the current leader by sending a read, whose response names the leader. A read wakes a quiesced cluster and
  * needs a majority, so a deposed leader cannot serve it. The read is sent to all nodes, because any node may be cut off.
  */
 function findLeader(ask: Ask, { nodes, leader }: ChaosCluster): Promise<string | null> {

@@ -5,7 +5,7 @@ import { usageError } from "./usage-error.ts";
 export const MAX_QUIESCE_AFTER_MS = 86_400_000;
 
 /**
- * Parses the idle time in milliseconds after which this node, as leader, makes the cluster quiet.
+ * Parses the idle time in milliseconds after which this node, as leader, makes the cluster quiesced.
  * Returns 0 for `off`. Throws usage errors.
  */
 export function readQuiesceAfter(name: string, text: string): number {

@@ -5,7 +5,7 @@ import { isUpToDate, lastTerm } from "./term-log.ts";
 import type { LogIndex, NodeId, ReadIndexRequest, RequestVote } from "./types.ts";
 
 /**
- * A hibernating cluster (`RaftSettings.hibernates`) loses its members' memory whenever it is quiet, so a restart is the
+ * A hibernating cluster (`RaftSettings.hibernates`) loses its members' memory whenever it is quiesced, so a restart is the
  * normal way to wake. Each member stores the leader of its term, and that leader resumes the term without an election.
  *
  * Raft requires only that a term's single leader never creates two entries for one index, and never forgets an entry that it
@@ -113,7 +113,7 @@ export function giveUpIfDue(core: Core): boolean {
  * so the members of a minority would keep waking each other. It does wake if its log is ahead of the candidate's, because it
  * then refuses the vote and may be the only node that can win.
  */
-export function staysQuietFor(
+export function staysQuiescedFor(
   { settings, state }: Core,
   { lastLogTerm, lastLogIndex }: RequestVote,
 ): boolean {

@@ -2,7 +2,7 @@ import type { Core, LeaderState } from "./core.ts";
 import {
   configurationOf,
   electionTimeoutMinMs,
-  endQuiet,
+  endQuiescence,
   hardStateIsDurable,
   heartbeatMs,
   randomBelow,
@@ -14,17 +14,17 @@ import type { Progress } from "./progress.ts";
 import type { AppendEntries, AppendEntriesResponse, EntryRange, NodeId } from "./types.ts";
 
 /**
- * An idle cluster becomes quiet: no node sends messages or has a deadline, so it costs nothing on a host that bills by
+ * An idle cluster quiesces: no node sends messages or has a deadline, so it costs nothing on a host that bills by
  * the request. Raft itself has no such state. It follows CockroachDB's quiescent ranges and TiKV's hibernating regions.
  *
  * The leader begins when nothing was proposed or read for a while, and its followers hold its whole log and know that
- * it is committed. Its heartbeats ask them to become quiet. A follower that agrees gets no more heartbeats. The leader
- * becomes quiet when all have agreed. Otherwise it resumes its heartbeats, which wake the others.
+ * it is committed. Its heartbeats ask them to quiesce. A follower that agrees gets no more heartbeats. The leader
+ * quiesces when all have agreed. Otherwise it resumes its heartbeats, which wake the others.
  *
- * Safety does not depend on the quiet state. A quiet leader confirms its leadership before it answers a read, as always
- * (reads.ts). A quiet follower does not count its leader as alive.
+ * Safety does not depend on the quiesced state. A quiesced leader confirms its leadership before it answers a read, as always
+ * (reads.ts). A quiesced follower does not count its leader as alive.
  *
- * A command, a read or a peer's request wakes a quiet node. A leader then resumes its heartbeats. A follower probes its
+ * A command, a read or a peer's request wakes a quiesced node. A leader then resumes its heartbeats. A follower probes its
  * leader, and campaigns if the leader does not answer or no longer leads. A restarted node that knows no leader asks
  * all peers before it campaigns. Durable Objects have further rules, in hibernation.ts.
  */
@@ -67,7 +67,7 @@ export function considerQuiescence(core: Core, leader: LeaderState): void {
   const timeoutMs = electionTimeoutMinMs(core);
   const roundTimeoutMs = hibernates ? 2 * timeoutMs : timeoutMs - 2 * beatMs;
   leader.quiescing = { round: leader.round + 1, until: state.now + roundTimeoutMs };
-  becomeQuietAfterFollowers(core, leader);
+  quiesceAfterFollowers(core, leader);
 }
 
 /**
@@ -122,7 +122,7 @@ export function isAnyBehind({ state }: Core): boolean {
 }
 
 /** Whether an AppendEntries with this range should ask the follower to quiesce. */
-export function isAskedForQuiet(
+export function isAskedToQuiesce(
   leader: LeaderState,
   progress: Progress,
   { first, last }: EntryRange,
@@ -131,7 +131,7 @@ export function isAskedForQuiet(
 }
 
 /** Whether the follower has agreed to quiesce. It then gets no heartbeats, because they would wake it. */
-export function isQuietFollower(leader: LeaderState, progress: Progress): boolean {
+export function isQuiescedFollower(leader: LeaderState, progress: Progress): boolean {
   return leader.quiescing !== null && progress.quiet;
 }
 
@@ -139,7 +139,7 @@ export function isQuietFollower(leader: LeaderState, progress: Progress): boolea
  * Records from a response whether the follower has quiesced. A rejection wakes the leader, and so does a response from a
  * member that was marked `away`.
  */
-export function recordQuiet(
+export function recordQuiesced(
   core: Core,
   leader: LeaderState,
   progress: Progress,
@@ -153,11 +153,11 @@ export function recordQuiet(
     return;
   }
   progress.quiet = true;
-  becomeQuietAfterFollowers(core, leader);
+  quiesceAfterFollowers(core, leader);
 }
 
 /** Quiesces the leader once every follower has quiesced or is marked `away` (silent for a long time). */
-function becomeQuietAfterFollowers(core: Core, leader: LeaderState): void {
+function quiesceAfterFollowers(core: Core, leader: LeaderState): void {
   const { state } = core;
   if (leader.transfer || !leader.progress.every(({ quiet, away }) => quiet || away)) return;
   leader.quiescing = null;
@@ -199,11 +199,11 @@ export function isLateRepetition({ settings, state }: Core, message: AppendEntri
 
 // ---- waking ----
 
-/** Leaves the quiet state. Does nothing if the node is awake. */
+/** Leaves the quiesced state. Does nothing if the node is awake. */
 export function wake(core: Core): void {
   const { state, settings } = core;
   if (!state.quiet) return;
-  endQuiet(core);
+  endQuiescence(core);
   if (state.role.type === "leader") {
     recordActivity(core);
     state.role.awakeSince = state.now;

@@ -17,20 +17,20 @@ import { members, stuck } from "./recovery.ts";
  */
 const quiesceWithinMs = 60_000;
 /**
- * How long the cluster must stay quiet. The time exceeds the duration of any RPC, so that no RPC is in flight
+ * How long the cluster must stay quiesced. The time exceeds the duration of any RPC, so that no RPC is in flight
  * afterwards.
  */
-const staysQuietMs = 1500;
+const staysQuiescedMs = 1500;
 const answerMs = 6000;
 const maxRequests = 30;
 
-/** Waits until no Durable Object has been awake for `staysQuietMs`. */
+/** Waits until no Durable Object has been awake for `staysQuiescedMs`. */
 export async function awaitQuiescence(recovery: Recovery, when: string): Promise<void> {
   const { machines, scheduler } = recovery.cluster;
-  const awake = () => machines.filter(({ process, node }) => process !== null && node?.isQuiet !== true);
+  const awake = () => machines.filter(({ process, node }) => process !== null && node?.isQuiesced !== true);
   const end = scheduler.now + quiesceWithinMs;
   while (await waitFor(recovery, () => awake().length === 0, end - scheduler.now)) {
-    if (!(await waitFor(recovery, () => awake().length > 0, staysQuietMs))) return;
+    if (!(await waitFor(recovery, () => awake().length > 0, staysQuiescedMs))) return;
   }
   const what = `${awake().map(({ id }) => id)} not quiet within ${quiesceWithinMs} ms ${when}`;
   throw stuck(recovery, "objects-come-to-rest", what);

@@ -41,7 +41,7 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly runsAsDurableObject?: boolean;
   /** Set if the node belongs to a Raft group of Durable Objects. Such a node has no tables until its first request. */
   readonly start?: Start;
-  readonly dropsCachesWhenQuiet?: boolean;
+  readonly dropsCachesWhenQuiesced?: boolean;
   readonly timings: Timings;
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;
@@ -173,7 +173,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   // ---- methods for fault injection ----
 
   /**
-   * Starts the node's process. If `quiet` is true, the node starts in the quiet state that it had when it was
+   * Starts the node's process. If `quiet` is true, the node starts in the quiesced state that it had when it was
    * evicted.
    */
   start(quiet = false): void {
@@ -324,11 +324,11 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   }
 
   /**
-   * Evicts a quiet node from memory, and restarts it in the quiet state. Returns false if the node is not quiet,
+   * Evicts a quiesced node from memory, and restarts it in the quiesced state. Returns false if the node is not quiesced,
    * or is paused.
    */
   evict(): boolean {
-    if (this.node?.isQuiet !== true || this.process?.isPaused === true) return false;
+    if (this.node?.isQuiesced !== true || this.process?.isPaused === true) return false;
     this.restart(true);
     return true;
   }

@@ -23,7 +23,7 @@ export interface DiskContent {
   readonly storeId: string;
   readonly boot: number;
   readonly applied: LogIndex;
-  /** The commit index that a hibernating node stored when it entered the quiet state. */
+  /** The commit index that a hibernating node stored when it quiesced. */
   readonly committed: LogIndex | null;
   readonly clusterId: string | null;
 }

@@ -51,7 +51,7 @@ export class PlatformAlarm {
     return this.#stored !== null && this.#reason === "timers" ? Math.max(0, -this.#steppedMs) : 0;
   }
 
-  /** Whether an alarm is pending, so that a new instance must start awake instead of in the quiet state. */
+  /** Whether an alarm is pending, so that a new instance must start awake instead of in the quiesced state. */
   get isPending(): boolean {
     return this.#instance.isPending;
   }

@@ -110,11 +110,11 @@ export class SimulatedDurableObject<
     super.crash(power);
   }
 
-  /** Evicts the Durable Object's instance from memory, whether or not its node is quiet. */
+  /** Evicts the Durable Object's instance from memory, whether or not its node is quiesced. */
   override evict(): boolean {
     if (this.node === null) return false;
     const { counts, monitor } = this.#world;
-    counts.add(`objects: evicted while ${this.node.isQuiet ? "quiet" : "awake"}`);
+    counts.add(`objects: evicted while ${this.node.isQuiesced ? "quiet" : "awake"}`);
     monitor.does(this.id, "loses its instance");
     super.crash(false);
     return true;

@@ -5,7 +5,7 @@ import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 
 /** Mean times between evictions or instance replacements. Each run picks one value from each list of gaps. */
-const quietGapsMs = [30, 300];
+const quiescedGapsMs = [30, 300];
 const awakeGapsMs = [300, 1000, 4000];
 const replacedGapsMs = [200, 600, 2000];
 const maxPausesMs = [0, 0, 50, 1000];
@@ -20,9 +20,9 @@ export function evictDurableObjects(seed: number, cluster: SimulatedCluster, rat
   const { machines, counts } = cluster;
   counts.add("clusters of objects");
 
-  duringFaults(cluster, random, random.pick(quietGapsMs), () => {
+  duringFaults(cluster, random, random.pick(quiescedGapsMs), () => {
     for (const durableObject of durableObjectsAmong(machines))
-      if (durableObject.node?.isQuiet && random.chance(0.5)) durableObject.evict();
+      if (durableObject.node?.isQuiesced && random.chance(0.5)) durableObject.evict();
   });
 
   duringFaults(cluster, random, random.pick(awakeGapsMs) / rate, () => {

@@ -29,7 +29,7 @@ export function hasIdlePeriods(seed: number): boolean {
 export class IdlePeriods {
   readonly #random: Random;
   readonly #cluster: SimulatedCluster;
-  readonly #mayBeQuiet: boolean;
+  readonly #mayQuiesce: boolean;
   readonly #areDurableObjects: boolean;
   readonly #afterMs: number;
   readonly #awayAfterMs: number;
@@ -40,7 +40,7 @@ export class IdlePeriods {
   constructor(seed: number, cluster: SimulatedCluster, areDurableObjects = false) {
     this.#random = new Random(seed, "lulls");
     this.#cluster = cluster;
-    this.#mayBeQuiet = this.#random.chance(idleProbability) || areDurableObjects;
+    this.#mayQuiesce = this.#random.chance(idleProbability) || areDurableObjects;
     this.#areDurableObjects = areDurableObjects;
     // Often give Durable Objects a very short idle time, so that they quiesce between two requests of a client, long before
     // the next heartbeat.
@@ -49,7 +49,7 @@ export class IdlePeriods {
         ? this.#random.between(1, 20)
         : this.#random.between(20, 600);
     this.#awayAfterMs = this.#random.between(300, 5000);
-    if (this.#mayBeQuiet) cluster.counts.add("clusters that may fall silent");
+    if (this.#mayQuiesce) cluster.counts.add("clusters that may fall silent");
   }
 
   /**
@@ -57,7 +57,7 @@ export class IdlePeriods {
    * while they lead.
    */
   drawLimits(): Partial<RaftLimits> {
-    if (!this.#mayBeQuiet) return {};
+    if (!this.#mayQuiesce) return {};
     const quiesceAfterMs = this.#areDurableObjects || this.#random.chance(0.8) ? this.#afterMs : 0;
     return { quiesceAfterMs, awayAfterMs: this.#awayAfterMs };
   }
@@ -68,7 +68,7 @@ export class IdlePeriods {
   }
 
   start(): void {
-    if (!this.#mayBeQuiet) return;
+    if (!this.#mayQuiesce) return;
     const { scheduler, counts } = this.#cluster;
     duringFaults(this.#cluster, this.#random, meanGapMs, () => {
       counts.add("lulls");
@@ -96,7 +96,7 @@ export class IdlePeriods {
     // is awake. Each restart begins its peer discovery and its timeout again, and the other's vote requests restart it, so
     // they would never quiesce together. The platform evicts an object only after ten seconds without a request.
     const isUnbound = ({ id }: SimulatedMachine) => monitor.logs.of(id).durable.clusterId === null;
-    const isSearching = (one: SimulatedMachine) => isUnbound(one) && one.node?.isQuiet === false;
+    const isSearching = (one: SimulatedMachine) => isUnbound(one) && one.node?.isQuiesced === false;
     if (faultsHaveEnded && isUnbound(machine) && machines.some(isSearching)) return;
     if (!machine.evict()) return;
     monitor.does(machine.id, "is evicted");
@@ -107,7 +107,7 @@ export class IdlePeriods {
     const { counts, monitor, network, scheduler } = this.#cluster;
     // Start no partition after fault injection has ended. The recovery checks also pause the clients (see `during`), so this
     // code can still run then, and those checks need a healthy network.
-    if (node?.isQuiet !== true || this.#cluster.faultsHaveEnded) return;
+    if (node?.isQuiesced !== true || this.#cluster.faultsHaveEnded) return;
     monitor.does(id, "is cut off");
     counts.add("quiet nodes cut off");
     const cut = isolated(id);

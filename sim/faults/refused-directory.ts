@@ -22,7 +22,7 @@ const joinedPollMs = 0.5;
  */
 const refusedWithinMs = 10_000;
 /**
- * An idle period cuts off quiet nodes even while other faults are held, and a long one can hide all peers from the
+ * An idle period cuts off quiesced nodes even while other faults are held, and a long one can hide all peers from the
  * impostor. So such partitions are healed during this last part of `refusedWithinMs`.
  */
 const reachableForMs = 5000;

@@ -49,7 +49,7 @@ export function createGroup(
         peers: peers.map((peer) => ({ id: peer, address: addressOf(peer) })),
         runsAsDurableObject: true,
         start: { type: "group", configuration: bootstrapConfiguration(addressOf) },
-        dropsCachesWhenQuiet: true,
+        dropsCachesWhenQuiesced: true,
         timings: defaultTimings,
         limits: { quiesceAfterMs },
         electionPriority: id === "A" ? "normal" : "low",

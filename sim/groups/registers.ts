@@ -27,7 +27,13 @@ const IN_STORE: Registers = {
   name: "the key-value store",
   // Small limits, so that a short run writes all of the store's tables.
   create: () =>
-    new KeyValueStore({ dirtyKeys: 2, dirtyChanges: 10, deletedKeys: 1, keysPerFlush: 1, quietRecords: 0 }),
+    new KeyValueStore({
+      dirtyKeys: 2,
+      dirtyChanges: 10,
+      deletedKeys: 1,
+      keysPerFlush: 1,
+      quiescedRecords: 0,
+    }),
   swap(key, value) {
     const step = { key, flags: 0, index: 0, session: "" };
     const bytes = encodeTransaction([

@@ -46,10 +46,10 @@ export class ElectionInvariants {
   }
 
   /**
-   * Checks a node that enters the quiet state. The node must follow the leader of its term. All its entries must
-   * be committed, because a quiet node gets no heartbeats, and so would not learn of a later commit.
+   * Checks a node that quiesces. The node must follow the leader of its term. All its entries must
+   * be committed, because a quiesced node gets no heartbeats, and so would not learn of a later commit.
    */
-  becomesQuiet(id: NodeId, term: Term, leader: NodeId): void {
+  quiesces(id: NodeId, term: Term, leader: NodeId): void {
     const is = { term: this.#terms.get(id) ?? 0, leader: this.#leaders.get(term) };
     const { matched: last, commit } = this.#logs.of(id);
     if (term !== is.term) this.#report("silence", `${id} is quiet in term ${term}, and is in ${is.term}`);

@@ -286,7 +286,7 @@ export class Monitor {
         break;
       case "quiet":
         this.#counts.add(event.leader === nodeIdOf(id) ? "silent clusters" : "silences");
-        this.elections.becomesQuiet(id, event.term, event.leader);
+        this.elections.quiesces(id, event.term, event.leader);
         break;
       default:
         break;

@@ -7,7 +7,7 @@ export interface Conditions {
   readonly readsPerSecond: number;
   /** Each node pauses, as for a garbage collection. `meanGapMs`: the mean time between two pauses. */
   readonly pauses: { readonly meanGapMs: number; readonly lengthMs: readonly [low: number, high: number] };
-  /** Nodes enter the quiet state after this time without a request. 0 turns quiescence off. */
+  /** Nodes quiesce after this time without a request. 0 turns quiescence off. */
   readonly quiesceAfterMs: number;
   readonly syncMs: readonly [low: number, high: number];
   /** See `NodeOptions.busyCommands`. */

@@ -143,7 +143,7 @@ describe("a quorum", () => {
     expect(assessCluster([leaderA(), leaderA(), away("B")]).quorum).toBe(false);
   });
 
-  test("a majority of quiet nodes counts as a quorum without a leader, because they elect one on demand", () => {
+  test("a majority of quiesced nodes counts as a quorum without a leader, because they elect one on demand", () => {
     const asleep = (id: string) => said(id, { leader: null, quiet: true });
     expect(assessCluster([asleep("A"), asleep("B"), away("C")])).toEqual({
       leader: null,

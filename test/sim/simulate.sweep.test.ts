@@ -44,7 +44,7 @@ test("a simulation of Durable Objects covers evictions, replaced instances and a
   expect(await runSeed(4, { objects: true })).toEqual(result);
 });
 
-test.each([0, 1, 3])("quiet Durable Objects reclaim the space of deleted data: seed %i", async (seed) => {
+test.each([0, 1, 3])("quiesced Durable Objects reclaim the space of deleted data: seed %i", async (seed) => {
   expect((await runScenario("space", seed, { objects: true })).failure).toBeNull();
 });
 

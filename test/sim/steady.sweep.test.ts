@@ -11,7 +11,7 @@ test.each([3, 5])("a cluster of %i nodes under load holds no election after the 
 });
 
 test.each([1, 3, 5])(
-  "a cluster of %i nodes sends no message for an idle hour once it is quiet",
+  "a cluster of %i nodes sends no message for an idle hour once it is quiesced",
   async (nodes) => {
     const report = await runSteady(1, nodes, silent, 3_600_000);
     expect(report).toMatchObject({ laterElections: 0, laterPreVotes: 0, term: 1 });

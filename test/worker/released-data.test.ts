@@ -80,7 +80,7 @@ function open(
     whileOpening: () => undefined,
     requestDepth: { next: 3, record: () => undefined },
     onAlarmReason: () => undefined,
-    onQuiet: () => undefined,
+    onQuiesced: () => undefined,
     onFatal: (error) => expect.unreachable(String(error)),
   });
 }

@@ -280,7 +280,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
         ...start,
         leaderLoss: identity.group === undefined ? new LeaderLoss(this.#state.storage) : undefined,
         whileOpening,
-        onQuiet: () => this.#recordQuietOrRunning(),
+        onQuiesced: () => this.#recordQuiescedOrRunning(),
         onAlarmReason: (reason) => this.#followAlarmReason(reason),
         onAlarmTime: (time) => this.#followAlarmTime(time),
         alarmFailures: alarmFailuresIn(this.#state.storage),
@@ -290,7 +290,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
       this.#refusal = this.#obstacle();
       if (this.#refusal !== null) return;
       this.#running = running;
-      this.#recordQuietOrRunning();
+      this.#recordQuiescedOrRunning();
       running.node.cutOff(this.chaos?.isCutOff === true);
       running.start();
       this.#discover(running);
@@ -304,7 +304,7 @@ export class NodeSupervisor<Machine extends StateMachine> {
   #discover({ node }: RunningEdgeNode<Machine>): void {
     this.#discovery = withTimeout(DISCOVERY_WAIT_MS, node.discoveryDone).then(() => {
       this.#discovery = null;
-      this.#recordQuietOrRunning();
+      this.#recordQuiescedOrRunning();
     });
   }
 
@@ -331,9 +331,9 @@ export class NodeSupervisor<Machine extends StateMachine> {
   }
 
   /** Records whether the node is quiesced or running. A quiesced node may be evicted at any time, which is not a failure. */
-  #recordQuietOrRunning(): void {
+  #recordQuiescedOrRunning(): void {
     if (this.#running === null) return;
-    if (this.#running.node.isQuiet) failures.idle(this.#key);
+    if (this.#running.node.isQuiesced) failures.idle(this.#key);
     else failures.running(this.#key, Date.now());
   }
 

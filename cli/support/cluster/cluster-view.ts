@@ -71,10 +71,10 @@ function assessMajority(reports: readonly NodeReport[]): ClusterView {
   if (followers.size >= needed) {
     return { leader, quorum: true, summary: `${followers.size} of ${size} nodes follow ${leader?.node}` };
   }
-  // A majority of quiet nodes counts as a quorum even without a known leader. An idle Durable Object forgets its
+  // A majority of quiesced nodes counts as a quorum even without a known leader. An idle Durable Object forgets its
   // leader when it is evicted from memory, and finds it again at the next request.
-  const isQuiet = answers.filter(({ status }) => status.quiet && status.term === newest);
-  const quiet = new Set(isQuiet.map(({ status }) => status.node)).size;
+  const isQuiesced = answers.filter(({ status }) => status.quiet && status.term === newest);
+  const quiet = new Set(isQuiesced.map(({ status }) => status.node)).size;
   if (quiet >= needed) {
     return { leader, quorum: true, summary: `${quiet} of ${size} nodes are quiesced until needed` };
   }

@@ -25,7 +25,7 @@ export interface ReportedStatus {
     /** Why RPCs to this peer fail. */
     readonly problem?: string;
   }[];
-  /** Whether the cluster is quiet: it sends no heartbeats until the next request. */
+  /** Whether the cluster is quiesced: it sends no heartbeats until the next request. */
   readonly quiet: boolean;
   /** Why the node is not participating in the cluster, or null. */
   readonly problem: string | null;

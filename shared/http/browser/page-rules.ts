@@ -17,7 +17,7 @@ export interface PageOptions {
 export interface PageRules extends PageOptions {
   /**
    * Returns the base URLs of the cluster's members. Each member's web page may send requests to the other members. Must not
-   * wake a quiet cluster.
+   * wake a quiesced cluster.
    */
   readonly members: (request: HttpRequest) => readonly string[];
   /** How this host recognises a browser's request. Default: `isFromBrowser` (browser-request.ts). */

@@ -11,7 +11,7 @@ import { readableNames } from "./key-names.ts";
 import { readMeter } from "./value-reads.ts";
 
 /**
- * The routes through which the web page reads keys from this node's applied state. They do not wake a quiet
+ * The routes through which the web page reads keys from this node's applied state. They do not wake a quiesced
  * cluster.
  */
 

@@ -61,7 +61,7 @@ export class LogRetention {
   /**
    * Returns the last index that compaction may remove without taking entries that a follower needs, or Infinity if no
    * follower sets a limit. Entries are normally kept for a while even for an unreachable follower. They are not if disk
-   * space is needed (`wantsSpace`), or if the leader is quiet and so has no timer to end that wait.
+   * space is needed (`wantsSpace`), or if the leader is quiesced and so has no timer to end that wait.
    */
   limit(now: number, wantsSpace: boolean): LogIndex {
     const { log, raft } = this.#context;

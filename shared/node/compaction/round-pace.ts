@@ -62,7 +62,7 @@ export class RoundPace {
     this.#restMs = Math.min(MAX_REST_MS, REST_FACTOR * stepMs);
   }
 
-  /** Decides whether the round rests in this turn. A quiet node has no requests to yield to. */
+  /** Decides whether the round rests in this turn. A quiesced node has no requests to yield to. */
   poll(now: number): void {
     const { log, raft } = this.#context;
     const grown = Math.max(0, log.bytes - this.#oldBytes);

@@ -6,7 +6,9 @@ import type { DiskSpace } from "../ports.ts";
 
 type DiskContext = Uses<"diskQuota" | "view">;
 
-/** Returns the disk space. A quiet node reads it each time, because it does not poll and other programs may fill the disk. */
+/**
+ * Returns the disk space. A quiesced node reads it each time, because it does not poll and other programs may fill the disk.
+ */
 export function spaceOf({ view, diskQuota }: DiskContext): DiskSpace | null {
   return view.quiet ? diskQuota.presentSpace() : diskQuota.space;
 }
@@ -14,7 +16,7 @@ export function spaceOf({ view, diskQuota }: DiskContext): DiskSpace | null {
 export function diskStatusOf(space: DiskSpace, { view, diskQuota }: DiskContext, peers: Peers): DiskStatus {
   const left = bytesLeft(space);
   const full = diskQuota.isFull || left === 0;
-  // Only an active leader knows whether writes are rejected. A quiet leader gets no reports of its followers' disk space.
+  // Only an active leader knows whether writes are rejected. A quiesced leader gets no reports of its followers' disk space.
   const decides = view.role === "Leader" && !view.quiet;
   const writes = decides && { writesRefused: full || !peers.majorityHasSpace() };
   return { used: space.used, quota: space.quota, left, full, ...writes };

@@ -10,13 +10,13 @@ type FlushContext = Uses<"applier" | "diskQuota" | "lifecycle" | "log" | "option
 const MAX_REPLAYED = 100;
 
 /**
- * Decides when applied changes are flushed. A node that becomes quiet stores what it has applied, because an evicted
+ * Decides when applied changes are flushed. A node that quiesces stores what it has applied, because an evicted
  * Durable Object serves reads from storage alone.
  */
 export class FlushPolicy {
   readonly #context: FlushContext;
   readonly #compaction: Pick<Compaction, "hasMuchData" | "isIdle">;
-  #wasQuiet = false;
+  #wasQuiesced = false;
   /** `searched` is the last index that was scanned for delete commands. `last` is the index of the newest delete command found. */
   readonly #deletions = { searched: 0, last: 0 };
 
@@ -25,13 +25,13 @@ export class FlushPolicy {
     this.#context = context;
   }
 
-  /** Returns true if the node has entered the quiet state since the previous call. Call it once in each loop turn. */
-  becomesQuiet(now: number): boolean {
+  /** Returns true if the node has quiesced since the previous call. Call it once in each loop turn. */
+  quiesces(now: number): boolean {
     const { raft, applier, lifecycle } = this.#context;
-    const wasQuiet = this.#wasQuiet;
-    this.#wasQuiet = raft.quiet;
-    if (wasQuiet && lifecycle.defersFlush) applier.postponeFlush(now);
-    return !wasQuiet && this.#wasQuiet;
+    const wasQuiesced = this.#wasQuiesced;
+    this.#wasQuiesced = raft.quiet;
+    if (wasQuiesced && lifecycle.defersFlush) applier.postponeFlush(now);
+    return !wasQuiesced && this.#wasQuiesced;
   }
 
   /**
@@ -83,8 +83,8 @@ export class FlushPolicy {
 
   /**
    * Whether applied state must be flushed now. An active node flushes at its deadline, or earlier if the flush is overdue.
-   * A quiet node flushes any remaining changes at once, unless it defers flushes.
-   * Changes remain if it became quiet while a write was in flight.
+   * A quiesced node flushes any remaining changes at once, unless it defers flushes.
+   * Changes remain if it quiesced while a write was in flight.
    */
   isDue(now: number): boolean {
     const { raft, applier } = this.#context;

@@ -91,7 +91,7 @@ export class GracefulShutdown {
     return this.#until(LAST_WRITE_MS, () => !this.#groupCommit.isWriting);
   }
 
-  /** Wakes a quiet leader and waits for a peer to respond, because the leader does not know yet which peers are up. */
+  /** Wakes a quiesced leader and waits for a peer to respond, because the leader does not know yet which peers are up. */
   async #awaitPeerContact(): Promise<void> {
     const { raft, options } = this.#context;
     this.#context.wake();

@@ -47,7 +47,7 @@ export class CpuWatch {
   /** A one-line warning if the event loop was hardly ever idle in the last period; otherwise null. */
   get problem(): string | null {
     const { clock } = this.#context;
-    // A quiet node runs no turns.
+    // A quiesced node runs no turns.
     if (this.#period !== null) this.#endPeriodIfDue(clock.now(), clock.busyMs?.() ?? 0);
     return this.#problem;
   }

@@ -117,7 +117,7 @@ export const CHECKS = {
     "no-snapshot-space",
   ],
   /**
-   * Further conditions that make a node unhealthy, unless it is quiet. `not-a-member` and `no-data` need not be
+   * Further conditions that make a node unhealthy, unless it is quiesced. `not-a-member` and `no-data` need not be
    * listed, because such nodes already fail `no-leader` and `catching-up` respectively.
    */
   awakeHealth: ["no-leader", "contact-lost", "leader-unreachable", "commits-stalled", "catching-up"],

@@ -14,7 +14,7 @@ const SEGMENT_IDS = 1 << 12;
 const MAX_PREFIX_LENGTH = 32;
 
 /**
- * The dirty keys that the store evicted from memory while the node was quiet. Their states are in the change log.
+ * The dirty keys that the store evicted from memory while the node was quiesced. Their states are in the change log.
  * Only a four-byte *mark* per key stays in memory, with the key's hash and segment. So looking up an evicted key reads one
  * segment, and looking up another key reads none.
  */

@@ -46,8 +46,8 @@ export interface KeySpaceLimits {
   readonly cachedBytes?: number;
   /** @internal The memory for reading single values of large batches (batch-values.ts). Default: 0, so batches are read whole. */
   readonly batchCacheBytes?: number;
-  /** When the node becomes quiet, the store evicts its key records if it has more than this many. Default: 128. */
-  readonly quietRecords?: number;
+  /** When the node quiesces, the store evicts its key records if it has more than this many. Default: 128. */
+  readonly quiescedRecords?: number;
   /**
    * The total memory that list reads may use to read ahead values scattered over many log entries (read-ahead.ts). Default:
    * 48 MiB.
@@ -92,7 +92,7 @@ export interface KeyPlaces {
  * The table is written in rounds. A round writes the keys that were dirty when it began, some with each flush. So the table
  * may lag behind the change log, and startup replays the changes since the last complete round began.
  *
- * While the node is quiet, all records may be evicted (dropped-keys.ts). A record in memory is then newer than an
+ * While the node is quiesced, all records may be evicted (dropped-keys.ts). A record in memory is then newer than an
  * evicted one, and an evicted one is newer than the table.
  */
 export class KeyCache {

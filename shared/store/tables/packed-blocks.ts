@@ -22,7 +22,7 @@ export interface KeyBlock {
 
 const PRESENCE = [null, false, true] as const;
 
-/** Packs blocks into a sixth of their usual memory, for when the node is quiet. The bytes are never written to disk. */
+/** Packs blocks into a sixth of their usual memory, for when the node is quiesced. The bytes are never written to disk. */
 export function packBlocks(blocks: readonly KeyBlock[]): Uint8Array {
   const writer = new ByteWriter();
   let before: Uint8Array = new Uint8Array(0);

@@ -3,12 +3,12 @@ import type { Timings } from "../../../shared/node/defaults.ts";
 import { defaultTimings, labTimings } from "../../../shared/node/defaults.ts";
 import { seeds } from "../../support/seed.ts";
 import type { Machine } from "../../support/virtual/machine.ts";
-import { evict, quietCluster } from "../../support/virtual/quiet.ts";
+import { evict, quiescedCluster } from "../../support/virtual/quiescence.ts";
 import type { World } from "../../support/virtual/world.ts";
 
-/** Tests that a quiet cluster responds quickly, even if nodes or links failed while it was idle. */
+/** Tests that a quiesced cluster responds quickly, even if nodes or links failed while it was idle. */
 
-describe("the latency of the first request to a quiet cluster", () => {
+describe("the latency of the first request to a quiesced cluster", () => {
   const ids = ["A", "B", "C", "D", "E"];
   const clusters = [3, 5].flatMap((size) => {
     return (
@@ -21,7 +21,7 @@ describe("the latency of the first request to a quiet cluster", () => {
 
   /**
    * Returns a client's longest wait at a follower, over several clusters. `happens` injects a failure into each cluster
-   * after it has entered the quiet state.
+   * after it has quiesced.
    */
   async function longestWait(
     size: number,
@@ -32,7 +32,7 @@ describe("the latency of the first request to a quiet cluster", () => {
     for (const seed of seeds(15)) {
       const names = ids.slice(0, size);
       const all = Object.fromEntries(names.map((id) => [id, timings]));
-      const world = await quietCluster(names, { seed, timings: all });
+      const world = await quiescedCluster(names, { seed, timings: all });
       const [follower] = world.followers as [Machine];
       await happens(world);
       const since = world.now;
@@ -43,7 +43,7 @@ describe("the latency of the first request to a quiet cluster", () => {
   }
 
   test.each(clusters)(
-    "%i quiet nodes with %s timings respond within a heartbeat plus an election timeout if the leader is cut off",
+    "%i quiesced nodes with %s timings respond within a heartbeat plus an election timeout if the leader is cut off",
     async (size, _name, timings) => {
       const wait = await longestWait(size, timings, (world) => world.isolate(world.leader));
       expect(wait).toBeLessThanOrEqual(timings.heartbeatMs + timings.electionTimeoutMaxMs);
@@ -51,7 +51,7 @@ describe("the latency of the first request to a quiet cluster", () => {
   );
 
   test.each(clusters)(
-    "%i quiet nodes with %s timings respond within a heartbeat plus an election timeout after all were evicted",
+    "%i quiesced nodes with %s timings respond within a heartbeat plus an election timeout after all were evicted",
     async (size, _name, timings) => {
       const wait = await longestWait(size, timings, (world) => evict(...world.machines));
       expect(wait).toBeLessThanOrEqual(timings.heartbeatMs + timings.electionTimeoutMaxMs);
@@ -59,7 +59,7 @@ describe("the latency of the first request to a quiet cluster", () => {
   );
 
   test.each(clusters)(
-    "%i quiet nodes with %s timings respond within a few round trips if the leader is alive",
+    "%i quiesced nodes with %s timings respond within a few round trips if the leader is alive",
     async (size, _name, timings) => {
       expect(await longestWait(size, timings, () => undefined)).toBeLessThan(timings.heartbeatMs / 2);
     },

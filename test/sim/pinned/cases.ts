@@ -32,7 +32,7 @@ const MEMBERS = { memberChanges: true, locks: false, space: false, objects: fals
 const LOCKS = { memberChanges: false, locks: true, space: false, objects: false };
 const OBJECTS = { ...PLAIN, objects: true, group: false };
 const LOCKS_ON_OBJECTS = { ...OBJECTS, locks: true };
-/** With fewer faults a cluster becomes quiet more often, so a search takes fewer seeds. */
+/** With fewer faults a cluster quiesces more often, so a search takes fewer seeds. */
 const QUIET = { ...PLAIN, faultRate: 0.3 };
 
 /**
@@ -67,10 +67,10 @@ const MUTANTS: Mutants = [
   ["node-snapshot-without-sessions", "replicas-agree"],
 ];
 
-const MUTANTS_OF_QUIET: Mutants = [
-  ["core-quiet-read-from-memory", "linearizability"],
+const MUTANTS_OF_QUIESCENCE: Mutants = [
+  ["core-quiesced-read-from-memory", "linearizability"],
   ["core-wake-up-lost", "liveness"],
-  ["core-quiet-before-committed", "silence"],
+  ["core-quiesced-before-committed", "silence"],
 ];
 
 const MUTANTS_OF_MEMBERS: Mutants = [
@@ -283,7 +283,7 @@ const REUSED_ID: PinnedCase = {
   },
 };
 
-/** Too rare for a search, so its seed is never replaced. quiet-without-leader.test.ts has the same case without a seed. */
+/** Too rare for a search, so its seed is never replaced. quiesced-without-leader.test.ts has the same case without a seed. */
 const LOST_FIRST_LEADER: PinnedCase = {
   name: "all holds with the seed in which objects lost their founder and woke each other",
   mutant: null,
@@ -364,7 +364,7 @@ export const CASES: readonly PinnedCase[] = [
     { ...PLAIN, objects: true },
     "objects: set back",
   ),
-  ...MUTANTS_OF_QUIET.map(([mutant, invariant]) => ({
+  ...MUTANTS_OF_QUIESCENCE.map(([mutant, invariant]) => ({
     ...breaks(mutant, invariant, QUIET),
     canShow: hasIdlePeriods,
   })),

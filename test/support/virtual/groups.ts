@@ -80,7 +80,7 @@ export class Group extends World {
     return this.registers.before((await this.execute(this.registers.swap(key, value), at, call)).result);
   }
 
-  /** Waits until all running members have applied every entry and are quiet. */
+  /** Waits until all running members have applied every entry and are quiesced. */
   async settle(): Promise<void> {
     for (const machine of this.machines) if (machine.isUp) await this.answer(machine.read());
     await rest(this);

@@ -42,9 +42,9 @@ const CASES: Record<string, Case> = {
     fires: [],
     async run(cluster) {
       await cluster.scrape(MINUTES, async (round) => put(await cluster.leader(), `key${round}`));
-      const isQuiet = () => [...cluster.running.values()].every(({ node }) => node.isQuiet);
-      await until("all are quiet", isQuiet);
-      await cluster.scrape(MINUTES, () => expect(isQuiet()).toBe(true));
+      const isQuiesced = () => [...cluster.running.values()].every(({ node }) => node.isQuiesced);
+      await until("all are quiet", isQuiesced);
+      await cluster.scrape(MINUTES, () => expect(isQuiesced()).toBe(true));
     },
   },
   "nodes that have vanished from service discovery": {

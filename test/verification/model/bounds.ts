@@ -34,7 +34,7 @@ export interface Bounds {
 }
 
 export interface Hibernation {
-  /** The nodes that may crash. Each starts quiet or awake, and with an old or a new commit index. */
+  /** The nodes that may crash. Each starts quiesced or awake, and with an old or a new commit index. */
   readonly restarts: readonly NodeId[];
   /**
    * Whether the old instance keeps running after a crash. Its timers fire and responses reach it, but reads and requests do

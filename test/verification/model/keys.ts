@@ -38,7 +38,7 @@ export function localKeyWithRounds(local: Local, rename: Rename): string {
 }
 
 /**
- * A node's key for a hibernating cluster. It adds reads, stored leaders, and whether the node is quiet or replaced. No node
+ * A node's key for a hibernating cluster. It adds reads, stored leaders, and whether the node is quiesced or replaced. No node
  * is renamed.
  */
 export function hibernatingKey(local: Local, rename: Rename): string {

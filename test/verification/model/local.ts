@@ -54,7 +54,7 @@ export interface Opening {
   readonly log: readonly number[];
   /** The entries that are configurations, by index. Absent: the first entry names A, B and C. */
   readonly configurations?: Readonly<Record<number, Configuration>>;
-  /** In a hibernating cluster: the stored leader of the term. The node is then quiet. */
+  /** In a hibernating cluster: the stored leader of the term. The node is then quiesced. */
   readonly leader?: NodeId;
 }
 
@@ -163,7 +163,7 @@ export function receive(local: Local, message: Message): Outcome {
   return turn(awake(local), local.now + timeoutMs, { type: "message", message });
 }
 
-/** A quiet follower wakes, and the probe of its leader is lost. */
+/** A quiesced follower wakes, and the probe of its leader is lost. */
 function awake(local: Local): Local {
   const { quiet, role } = local.core;
   return quiet && role !== "Leader" ? turn(local, local.now, { type: "wake" }).local : local;
@@ -171,7 +171,7 @@ function awake(local: Local): Local {
 
 /**
  * The node's deadline passes: a leader sends a heartbeat, any other node starts a pre-vote. A late wake is postponed,
- * and served the next time. A quiet node has no deadline, and is woken instead.
+ * and served the next time. A quiesced node has no deadline, and is woken instead.
  */
 export function timeout(local: Local): Outcome {
   if (local.core.quiet) return turn(local, local.now, { type: "wake" });

@@ -27,7 +27,7 @@ const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly num
     MAX_CACHED_PREFIXES: [1],
     FULL_FLUSH_ROWS: [3, 10],
     FULL_FLUSH_CHANGES: [8, 30],
-    MAX_QUIET_BODY_BYTES: [0, 200],
+    MAX_QUIESCED_BODY_BYTES: [0, 200],
   },
   "store/key-space/table-maintenance": {
     PART_PER_FLUSH: [0.01, 1],

@@ -48,7 +48,7 @@ function drawLimits(random: Random): KeySpaceLimits {
     trimmedBytes: random.pick([0, 256]),
     cachedBytes: random.pick([0, 0, 1500, 8 << 20]),
     batchCacheBytes: random.pick([0, 1, 3000, 24 << 20, 24 << 20]),
-    quietRecords: random.pick([0, 0, 0, 0, 3, 128]),
+    quiescedRecords: random.pick([0, 0, 0, 0, 3, 128]),
     readAheadBytes: random.pick([0, 3000, 20_000, 48 << 20]),
   } satisfies Required<KeySpaceLimits>;
 }

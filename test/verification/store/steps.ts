@@ -86,7 +86,7 @@ function dropCaches(replica: Replica): void {
 }
 
 /**
- * Goes quiet several times in a row, as a Durable Object with rare requests does. Independent steps seldom drop the caches
+ * Quiesces several times in a row, as a Durable Object with rare requests does. Independent steps seldom drop the caches
  * twice within one write-back round, because a drop needs a flush before it and no open list.
  */
 function idle(replica: Replica): void {

@@ -224,7 +224,7 @@ describe.concurrent("watch", () => {
     stage.calls.length = 0;
     stalled.socket.send(`ack ${2 * texts[0]!.length}`);
     await stalled.expect(texts[4]!);
-    // The member has served the result alone: the group is still quiet.
+    // The member has served the result alone: the group is still quiesced.
     expect(stage.calls).toEqual([]);
 
     // The read has already run at the newest index for the other socket, and must run again.

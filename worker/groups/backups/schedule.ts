@@ -79,7 +79,7 @@ export class BackupSchedule {
   poll(): boolean {
     const node = this.#host.current?.node;
     if (node === undefined || node.isRestarting) return false;
-    this.#hasWoken ||= !node.isQuiet;
+    this.#hasWoken ||= !node.isQuiesced;
     const progress = this.#progress;
     // A group from before the option waits for its next wakeup, which /health or /status must not cause.
     const change = this.#hasWoken || progress.triedAt > 0 ? this.#firstUnsaved(node) : null;
@@ -93,7 +93,7 @@ export class BackupSchedule {
     const dueAt = leads ? latest : latest + FOLLOWER_DELAY_MS;
     if (dueAt <= now && this.#checkAt <= now) this.#checkAt = now + pauseAfter(now - dueAt);
     this.#host.setBackupTime(dueAt > now ? dueAt : this.#checkAt);
-    if (leads && !node.isQuiet && !this.#isRunning && now >= earliest && node.appliedIndex >= change.index)
+    if (leads && !node.isQuiesced && !this.#isRunning && now >= earliest && node.appliedIndex >= change.index)
       void this.#run(node);
     return dueAt <= now;
   }

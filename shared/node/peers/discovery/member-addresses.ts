@@ -110,7 +110,7 @@ export class OutdatedAddresses {
 
   /**
    * Whether the check of a stored address is still undecided. The leader must then stay awake, because it would not finish
-   * the check in the quiet state.
+   * the check in the quiesced state.
    */
   get hasPendingAddressCheck(): boolean {
     return this.#inDoubt.attempts <= MAX_ATTEMPTS_IN_DOUBT && this.#checks.some(isInDoubt);

@@ -7,7 +7,7 @@ import type { PeerDirectory } from "./peer-directory.ts";
  * Wakes this node for a sender that is looking for its peers or for a leader.
  *
  * Learners and non-members send such RPCs themselves, so without a leader they could wake each other forever. If such a node
- * has given up looking for a leader, it therefore stays quiet, unless it does not accept the sender's messages yet. It still
+ * has given up looking for a leader, it therefore stays quiesced, unless it does not accept the sender's messages yet. It still
  * responds and votes. A voter that knows its cluster sends no such RPCs without a leader, so it always wakes.
  */
 export function wakeForSender(

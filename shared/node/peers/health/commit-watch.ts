@@ -29,7 +29,7 @@ export class CommitWatch {
   readonly #context: CommitWatchContext;
   readonly #known: KnownPeers;
   readonly #health: PeerHealth;
-  /** Since when this node has been an active leader. Null if it is not the leader, or is in the quiet state. */
+  /** Since when this node has been an active leader. Null if it is not the leader, or is quiesced. */
   #leadsSince: number | null = null;
   /** The time since which uncommitted entries have waited with the commit index at `index`. Null if all entries are committed. */
   #waiting: { readonly since: number; readonly index: LogIndex } | null = null;

@@ -17,7 +17,7 @@ const MIN_FAILED_PROBES = 2;
  * following a leader that it cannot reach. But it can then neither forward a command nor confirm a read.
  *
  * A follower that has not reached its leader for an election timeout probes it with an empty RPC. This needs no timer,
- * because heartbeats run the loop. So a quiet node sends no probes.
+ * because heartbeats run the loop. So a quiesced node sends no probes.
  *
  * While those probes fail, a voter also probes the other voters. If one answers, the fault is probably the leader's, and
  * the follower reports it in its replies (replication-watch.ts).
@@ -29,7 +29,7 @@ export class LeaderReach {
   readonly #known: KnownPeers;
   readonly #health: PeerHealth;
   readonly #probe: (peer: NodeId) => Promise<boolean>;
-  /** The leader that is tracked. Null if this node is the leader, is quiet, or knows no leader. */
+  /** The leader that is tracked. Null if this node is the leader, is quiesced, or knows no leader. */
   #leader: NodeId | null = null;
   /** When the leader was last reached or probed. */
   #triedAt = 0;

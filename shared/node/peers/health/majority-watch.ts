@@ -20,7 +20,7 @@ const NOT_ADDED = "answers, but no leader has added and reached this node";
 
 /**
  * Tracks which peers a node without a majority waits for, and reports them periodically. It needs no timer: a
- * leaderless node runs turns anyway, and a quiet node is not woken for a log line.
+ * leaderless node runs turns anyway, and a quiesced node is not woken for a log line.
  */
 export class MajorityWatch {
   readonly #context: MajorityWatchContext;

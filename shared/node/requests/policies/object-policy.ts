@@ -31,7 +31,7 @@ export class ObjectPolicy extends AdmissionPolicy {
    */
   #barrier: LogIndex = 0;
   #term: Term = 0;
-  /** The period of `hold`, by the wall clock, because a quiet Durable Object's monotonic clock stands still. */
+  /** The period of `hold`, by the wall clock, because a quiesced Durable Object's monotonic clock stands still. */
   #hold: { readonly from: number; readonly to: number } | null = null;
 
   constructor(context: PolicyContext, peers: PolicyPeers, runner: CommandRunner) {

@@ -337,7 +337,7 @@ describe("response parsing", () => {
     expect(error).toBeInstanceOf(RaftLiteError);
   });
 
-  test("`health` reports whether a node is healthy, quiet or unhealthy", async () => {
+  test("`health` reports whether a node is healthy, quiesced or unhealthy", async () => {
     const health = async (body: object, code: number) =>
       await success(scripted(() => json(body, code), { timeoutMs: 100 }).client.health());
     expect(await health({ ok: true, node: "A" }, 200)).toEqual({

@@ -8,26 +8,26 @@ import type { SoloOptions } from "../support/solo.ts";
 import { leader, Solo, sent } from "../support/solo.ts";
 
 /**
- * Tests when a hibernating cluster enters the quiet state, including after failures. `Cluster.run` throws if timers keep
+ * Tests when a hibernating cluster quiesces, including after failures. `Cluster.run` throws if timers keep
  * firing without end.
  */
 
 const command: RaftEvent = { type: "propose", proposals: [{ size: 1, data: "x" }] };
-const quietOnes = ({ machines }: Cluster) =>
+const quiescedOnes = ({ machines }: Cluster) =>
   [...machines.values()].flatMap(({ id, core }) => (core?.quiet ? [id] : [])).join("");
 
 describe("an idle cluster", () => {
-  test("an idle hibernating cluster enters the quiet state at its idle deadline, before the next heartbeat", () => {
+  test("an idle hibernating cluster quiesces at its idle deadline, before the next heartbeat", () => {
     const cluster = evicted("ABC");
     cluster.step("A", command);
     cluster.run(29);
-    expect(quietOnes(cluster)).toBe("");
+    expect(quiescedOnes(cluster)).toBe("");
     cluster.run(1);
-    expect(quietOnes(cluster)).toBe("ABC");
+    expect(quiescedOnes(cluster)).toBe("ABC");
     expect(cluster.core("A").isAnyBehind).toBe(false);
   });
 
-  test("followers learn the commit index from the leader's request to enter the quiet state", () => {
+  test("followers learn the commit index from the leader's request to quiesce", () => {
     const cluster = evicted("ABC", "ABC", { A: { commitNoticeMs: 50 } });
     cluster.step("A", command);
     cluster.run(29);
@@ -36,7 +36,7 @@ describe("an idle cluster", () => {
     expect(cluster.core("B").view()).toMatchObject({ commitIndex: 2, quiet: true });
   });
 
-  test("an idle single-member cluster also enters the quiet state", () => {
+  test("an idle single-member cluster also quiesces", () => {
     const cluster = evicted("A");
     cluster.step("A", command);
     cluster.run(30);
@@ -56,41 +56,41 @@ describe("an idle cluster", () => {
     expect(node.work.deadline).toBe(node.now + 100);
   });
 
-  test("a leader repeats its request to enter the quiet state after the idle time if a follower refuses", () => {
+  test("a leader repeats its request to quiesce after the idle time if a follower refuses", () => {
     const node = leader({ settings: hibernating });
     const [asked] = sent(node.timeout(), "AppendEntries");
     expect(asked?.quiesce).toBe(true);
     expect(node.receive(ack("A", 2, 2, { round: asked?.round ?? 0 })).deadline).toBe(node.now + 30);
   });
 
-  test("a low-priority leader transfers leadership before the cluster enters the quiet state", () => {
+  test("a low-priority leader transfers leadership before the cluster quiesces", () => {
     const cluster = evicted("ABC", "ABC", { A: { electionPriority: "low" } });
     cluster.step("A", command);
     cluster.run(60);
     expect(cluster.core("A").view()).toMatchObject({ leader: "B", term: 2 });
-    expect(quietOnes(cluster)).toBe("ABC");
+    expect(quiescedOnes(cluster)).toBe("ABC");
   });
 });
 
 describe("a silent member", () => {
-  test("a cluster enters the quiet state without an unresponsive member one election timeout after it woke", () => {
+  test("a cluster quiesces without an unresponsive member one election timeout after it woke", () => {
     const cluster = evicted("ABC", "AB");
     cluster.run(60_000);
     cluster.step("A", command);
     cluster.run(499);
-    expect(quietOnes(cluster)).toBe("");
+    expect(quiescedOnes(cluster)).toBe("");
     cluster.run(1);
-    expect(quietOnes(cluster)).toBe("AB");
+    expect(quiescedOnes(cluster)).toBe("AB");
     expect(cluster.core("A").isAnyBehind).toBe(true);
   });
 
-  test("a leader waits only once for an unresponsive member before going quiet, and catches it up when it returns", () => {
+  test("a leader waits only once for an unresponsive member before quiescing, and catches it up when it returns", () => {
     const cluster = evicted("ABC", "AB");
     cluster.step("A", command);
     cluster.run(60_000);
     cluster.step("A", command);
     cluster.run(30);
-    expect(quietOnes(cluster)).toBe("AB");
+    expect(quiescedOnes(cluster)).toBe("AB");
     cluster.start("C", 1, true);
     cluster.step("A", { type: "wake" });
     cluster.run(30);
@@ -153,7 +153,7 @@ describe("a member without a leader", () => {
     return node.now;
   }
 
-  test("a member without a leader enters the quiet state after 10 s, and searches for another 10 s after each wake", () => {
+  test("a member without a leader quiesces after 10 s, and searches for another 10 s after each wake", () => {
     const node = leaderless();
     expect(givesUpAt(node)).toBe(10_000);
     expect(node.work).toMatchObject({ trace: [{ type: "gave-up" }], deadline: Number.POSITIVE_INFINITY });
@@ -164,7 +164,7 @@ describe("a member without a leader", () => {
     expect(givesUpAt(node)).toBe(25_000);
   });
 
-  test("a member that started in the quiet state does not count as having given up on finding a leader", () => {
+  test("a member that started quiesced does not count as having given up on finding a leader", () => {
     expect(leaderless({ quiet: true }).core.hasGivenUp).toBe(false);
   });
 
@@ -193,7 +193,7 @@ describe("a member without a leader", () => {
     ["wakes for a candidate with a shorter log", {}, 1, false],
     ["wakes if it knows a leader", { leader: { id: "B", starts: 1 } }, 2, false],
     ["wakes in a cluster that does not hibernate", { settings: {} }, 2, false],
-  ])("on a pre-vote request, a quiet member %s", (_what, options, lastIndex, quiet) => {
+  ])("on a pre-vote request, a quiesced member %s", (_what, options, lastIndex, quiet) => {
     const node = leaderless({ quiet: true, ...options });
     const work = node.receive(requestVote("A", 2, [lastIndex, 1], { preVote: true }));
     expect(sent(work, "RequestVoteResponse")).toHaveLength(1);
@@ -201,7 +201,7 @@ describe("a member without a leader", () => {
   });
 
   test.each(["AB", "BC"])(
-    "if only %s of five members run, they enter the quiet state again regardless of when each of them wakes",
+    "if only %s of five members run, they quiesce again regardless of when each of them wakes",
     (minority) => {
       for (const first of minority) {
         for (const laterMs of [0, 5000, 10_500, 12_000]) {
@@ -211,13 +211,13 @@ describe("a member without a leader", () => {
           cluster.run(laterMs);
           cluster.step(minority.replace(first, ""), { type: "wake" });
           cluster.run(25_000);
-          expect(quietOnes(cluster)).toBe(minority);
+          expect(quiescedOnes(cluster)).toBe(minority);
         }
       }
     },
   );
 
-  test("a minority with different logs enters the quiet state too", () => {
+  test("a minority with different logs quiesces too", () => {
     const cluster = evicted("ABCDE", "ABC");
     cluster.cut.add("A>C");
     cluster.step("A", command);
@@ -226,13 +226,13 @@ describe("a member without a leader", () => {
     cluster.run(25_000);
     cluster.step("C", { type: "wake" });
     cluster.run(5000);
-    expect(quietOnes(cluster)).toBe("");
+    expect(quiescedOnes(cluster)).toBe("");
     cluster.run(20_000);
-    expect(quietOnes(cluster)).toBe("BC");
+    expect(quiescedOnes(cluster)).toBe("BC");
   });
 });
 
-describe("a quiet follower", () => {
+describe("a quiesced follower", () => {
   const follower = (options: SoloOptions = {}) =>
     new Solo({
       log: [1, 2, 2],
@@ -244,7 +244,7 @@ describe("a quiet follower", () => {
     });
   const repeated = append("A", 2, [1, 1], entriesOf([2], 2));
 
-  test("a quiet follower acknowledges duplicate entries without waking", () => {
+  test("a quiesced follower acknowledges duplicate entries without waking", () => {
     const node = follower();
     expect(node.receive(repeated).send).toMatchObject([{ success: true, matchIndex: 3 }]);
     expect(node.core.quiet).toBe(true);
@@ -256,7 +256,7 @@ describe("a quiet follower", () => {
     ["entries that it does not know to be committed", repeated, { commit: 1 }],
     ["repeated entries of a later term", { ...repeated, term: 3 }, {}],
     ["repeated entries in a cluster that does not hibernate", repeated, { settings: {} }],
-  ])("a quiet follower wakes for %s", (_what, message, options) => {
+  ])("a quiesced follower wakes for %s", (_what, message, options) => {
     const node = follower(options);
     node.receive(message);
     expect(node.core.quiet).toBe(false);

@@ -8,7 +8,7 @@ import { candidate, leader, Solo, sent, spans } from "../support/solo.ts";
 
 /**
  * Tests how the leader of a hibernating cluster resumes its term. hibernation-sleep.test.ts tests how the cluster enters the
- * quiet state.
+ * quiesced state.
  */
 
 const settings = { hibernates: true };
@@ -65,7 +65,7 @@ describe("a leader that starts again", () => {
     expect(appendsTo("A", node)).toEqual(["3"]);
   });
 
-  test("a leader that restarts in the quiet state sends nothing", () => {
+  test("a leader that restarts quiesced sends nothing", () => {
     const node = restarted({ quiet: true });
     expect(node.view.role).toBe("Leader");
     expect(node.work).toMatchObject({ send: [], deadline: Number.POSITIVE_INFINITY });
@@ -160,7 +160,7 @@ describe("entries that are not durable at the leader", () => {
     expect(node.view.commitIndex).toBe(3);
   });
 
-  test("a quiet leader wakes its followers with the new entries once durable, without a heartbeat first", () => {
+  test("a quiesced leader wakes its followers with the new entries once durable, without a heartbeat first", () => {
     const node = restarted({ quiet: true });
     node.sleep(5000);
     expect(node.propose().send).toEqual([]);

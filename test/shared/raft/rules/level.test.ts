@@ -8,7 +8,7 @@ import { leader, sent } from "../support/solo.ts";
 const timeoutMs = 600_000;
 const raise = (node: Solo, ...knownBy: readonly string[]) =>
   node.step({ type: "level", level: 2, knownBy: ["N", ...knownBy] });
-const asksForQuiet = ({ work }: Solo) => sent(work, "AppendEntries").some(({ quiesce }) => quiesce);
+const asksToQuiesce = ({ work }: Solo) => sent(work, "AppendEntries").some(({ quiesce }) => quiesce);
 const levelOf = ({ view }: Solo) => view.configuration?.level;
 
 /** Runs heartbeats for `ms`. The nodes in `alive` acknowledge each. */
@@ -77,7 +77,7 @@ test("a leader does not quiesce while it waits out a dead member's timeout in or
   const node = leader({ settings: { quiesceAfterMs: 10_000 } });
   while (levelOf(node) === undefined && node.now < 2 * timeoutMs) {
     beat(node, 1, "A");
-    expect(asksForQuiet(node)).toBe(false);
+    expect(asksToQuiesce(node)).toBe(false);
     raise(node, "A");
   }
   expect(levelOf(node)).toBe(2);
@@ -91,8 +91,8 @@ test.each([
   do {
     raise(node, ...knownBy);
     beat(node, 1, ...alive);
-  } while (!asksForQuiet(node) && node.now < timeoutMs);
-  expect(asksForQuiet(node)).toBe(true);
+  } while (!asksToQuiesce(node) && node.now < timeoutMs);
+  expect(asksToQuiesce(node)).toBe(true);
 });
 
 test("a cluster version change also waits for learners, which may run an older release", () => {

@@ -4,11 +4,11 @@ import { ack, append, requestVote, self } from "../support/messages.ts";
 import type { SoloOptions } from "../support/solo.ts";
 import { leader, Solo, sent } from "../support/solo.ts";
 
-/** When a cluster goes quiet, and what wakes it. The scripts `quiesce-*` show how the nodes do it together. */
+/** When a cluster quiesces, and what wakes it. The scripts `quiesce-*` show how the nodes do it together. */
 
 const quiesceAfterMs = 1000;
 
-/** Returns a leader with up-to-date followers whose next heartbeat is the first that may ask them to go quiet. */
+/** Returns a leader with up-to-date followers whose next heartbeat is the first that may ask them to quiesce. */
 function idleLeader(options: SoloOptions = {}): Solo {
   const node = leader({ ...options, settings: { quiesceAfterMs, ...options.settings } });
   beat(node, quiesceAfterMs - 100);
@@ -30,14 +30,14 @@ const appends = ({ send }: Solo["work"]): AppendEntriesRange[] =>
   send.filter((message) => message.type === "AppendEntries");
 const asks = (work: Solo["work"]) => appends(work).filter(({ quiesce }) => quiesce === true);
 
-/** Makes the followers `ids` accept the leader's request to go quiet. */
+/** Makes the followers `ids` accept the leader's request to quiesce. */
 function agree(node: Solo, asked: Solo["work"], ...ids: readonly string[]): void {
   for (const { to, round } of asks(asked)) {
     if (ids.includes(to)) node.receive(ack(to, node.view.term, node.view.lastIndex, { round, quiet: true }));
   }
 }
 
-describe("a leader asks to enter the quiet state", () => {
+describe("a leader asks to quiesce", () => {
   test("a leader asks its followers to quiesce with the first heartbeat after `quiesceAfterMs` of idleness", () => {
     const node = idleLeader();
     const work = node.timeout();
@@ -50,7 +50,7 @@ describe("a leader asks to enter the quiet state", () => {
     expect(node.work).toMatchObject({ send: [], deadline: Number.POSITIVE_INFINITY });
   });
 
-  test("a leader never enters the quiet state unless `quiesceAfterMs` is set", () => {
+  test("a leader never quiesces unless `quiesceAfterMs` is set", () => {
     const node = leader();
     beat(node, 3_600_000);
     expect(node.view.quiet).toBe(false);
@@ -70,7 +70,7 @@ describe("a leader asks to enter the quiet state", () => {
     expect(node.now - since).toBeLessThanOrEqual(quiesceAfterMs + 100);
   });
 
-  test("a leader does not ask to enter the quiet state while a follower lacks entries or has missed the last heartbeat", () => {
+  test("a leader does not ask to quiesce while a follower lacks entries or has missed the last heartbeat", () => {
     const behind = leader({ settings: { quiesceAfterMs } });
     behind.propose();
     behind.persist();
@@ -83,7 +83,7 @@ describe("a leader asks to enter the quiet state", () => {
     expect(asks(silent.timeout())).toEqual([]);
   });
 
-  test("a leader does not enter the quiet state with uncommitted entries or during a leadership transfer", () => {
+  test("a leader does not quiesce with uncommitted entries or during a leadership transfer", () => {
     const uncommitted = idleLeader();
     uncommitted.propose();
     beat(uncommitted, 5 * quiesceAfterMs, []);
@@ -93,7 +93,7 @@ describe("a leader asks to enter the quiet state", () => {
     expect(asks(handing.timeout())).toEqual([]);
   });
 
-  test("a leader repeats a rejected request to enter the quiet state after another idle period", () => {
+  test("a leader repeats a rejected request to quiesce after another idle period", () => {
     const node = idleLeader();
     const [asked] = asks(node.timeout());
     node.receive(ack("A", node.view.term, 2, { round: asked?.round ?? 0 }));
@@ -167,7 +167,7 @@ function answerAll(node: Solo): void {
   }
 }
 
-describe("a follower enters the quiet state", () => {
+describe("a follower quiesces", () => {
   const follower = (log: readonly number[] = [1, 1]): Solo => {
     const node = new Solo({ log, settings: { electionTimeoutMaxMs: 500 } });
     node.receive(append("A", 2, [log.length, log.at(-1) ?? 0], [], { leaderCommit: log.length }));
@@ -177,7 +177,7 @@ describe("a follower enters the quiet state", () => {
   const request = (index: number, term: number) =>
     append("A", 2, [index, term], [], { leaderCommit: index, quiesce: true });
 
-  test("a follower enters the quiet state on request if its whole log is committed and durable", () => {
+  test("a follower quiesces on request if its whole log is committed and durable", () => {
     const node = follower();
     const work = node.receive(request(2, 1));
     expect(sent(work, "AppendEntriesResponse")).toMatchObject([
@@ -193,7 +193,7 @@ describe("a follower enters the quiet state", () => {
     ["its log is shorter than the leader's", () => undefined, [3, 2]],
     ["another node leads a later term", (node) => laterLeader(node), [2, 1]],
     ["its disk has stalled", (node) => void node.step({ type: "storage-stalled" }), [2, 1]],
-  ])("a follower does not enter the quiet state when %s", (_what, prepare, at) => {
+  ])("a follower does not quiesce when %s", (_what, prepare, at) => {
     const node = follower();
     prepare(node);
     const work = node.receive(request(...at));
@@ -202,7 +202,7 @@ describe("a follower enters the quiet state", () => {
     expect(sent(work, "AppendEntriesResponse")[0]?.quiet).toBeUndefined();
   });
 
-  test("a follower does not enter the quiet state before its entries and its term are durable", () => {
+  test("a follower does not quiesce before its entries and its term are durable", () => {
     const entries = follower();
     entries.receive(
       append("A", 2, [2, 1], [{ index: 3, term: 2, kind: "command", size: 1 }], { leaderCommit: 2 }),
@@ -237,7 +237,7 @@ describe("a follower enters the quiet state", () => {
     expect(sent(second, "RequestVoteResponse")).toMatchObject([{ voteGranted: true }]);
   });
 
-  test("a quiet follower grants a pre-vote at once if its own leader requests it", () => {
+  test("a quiesced follower grants a pre-vote at once if its own leader requests it", () => {
     const node = follower();
     node.receive(request(2, 1));
     const work = node.receive(requestVote("A", 3, [2, 1], { preVote: true }));
@@ -246,16 +246,16 @@ describe("a follower enters the quiet state", () => {
   });
 });
 
-describe("a quiet leader", () => {
-  function quietLeader(): Solo {
+describe("a quiesced leader", () => {
+  function quiescedLeader(): Solo {
     const node = idleLeader();
     agree(node, node.timeout(), "A", "B");
     node.sleep(60_000);
     return node;
   }
 
-  test("a quiet leader confirms its leadership before it serves a read", () => {
-    const node = quietLeader();
+  test("a quiesced leader confirms its leadership before it serves a read", () => {
+    const node = quiescedLeader();
     const work = node.step({ type: "read", readId: 5 });
     expect(work.reads).toEqual([]);
     expect(appends(work).map(({ to }) => to)).toEqual(["A", "B"]);
@@ -267,34 +267,34 @@ describe("a quiet leader", () => {
   });
 
   test("a woken leader steps down if no follower responds within an election timeout", () => {
-    const node = quietLeader();
+    const node = quiescedLeader();
     node.step({ type: "wake" });
     const since = node.now;
     while (node.view.role === "Leader") node.timeout();
     expect(node.now - since).toBe(500);
   });
 
-  test("a duplicate acknowledgement does not wake a quiet leader", () => {
-    const node = quietLeader();
+  test("a duplicate acknowledgement does not wake a quiesced leader", () => {
+    const node = quiescedLeader();
     node.receive(ack("A", node.view.term, node.view.lastIndex, { round: 3 }));
     expect(node.view.quiet).toBe(true);
   });
 
-  test("a quiet leader wakes if a follower rejects entries that it had acknowledged", () => {
-    const node = quietLeader();
+  test("a quiesced leader wakes if a follower rejects entries that it had acknowledged", () => {
+    const node = quiescedLeader();
     const refusal = ack("A", node.view.term, 0, { success: false, prevLogIndex: 2 });
     expect(node.receive(refusal).deadline).toBeLessThan(Number.POSITIVE_INFINITY);
   });
 
-  test("a quiet leader rejects a pre-vote, and sends heartbeats", () => {
-    const node = quietLeader();
+  test("a quiesced leader rejects a pre-vote, and sends heartbeats", () => {
+    const node = quiescedLeader();
     const work = node.receive(requestVote("A", node.view.term + 1, [2, 1], { preVote: true }));
     expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: false }]);
     expect(appends(work)).toHaveLength(2);
   });
 });
 
-test("a node that restarts in the quiet state sets no timer, and campaigns as soon as it is woken", () => {
+test("a node that restarts quiesced sets no timer, and campaigns as soon as it is woken", () => {
   const node = new Solo({ log: [1, 1], commit: 2, quiet: true });
   expect(node.work.deadline).toBe(Number.POSITIVE_INFINITY);
   const work = node.step({ type: "wake" });

@@ -231,7 +231,7 @@ export class CoreHarness {
     },
     /** `crash A kept 1`: crashes A. Only the first of its pending writes reaches the disk. */
     crash: ([id = "", , kept = "0"]) => this.#cluster.crash(id, Number(kept)) as undefined,
-    /** `start A B`: starts the nodes. `start A quiet`: A starts like a node that was evicted while quiet. */
+    /** `start A B`: starts the nodes. `start A quiet`: A starts like a node that was evicted while quiesced. */
     start: (words) => {
       const quiet = words.at(-1) === "quiet";
       for (const id of quiet ? words.slice(0, -1) : words) this.#cluster.start(id, 0, quiet);

@@ -8,7 +8,7 @@ export const hibernating = { hibernates: true, quiesceAfterMs: 30 } as const;
 
 /**
  * Returns a cluster whose members were all evicted while node A led term 1. The members in `running` have restarted in the
- * quiet state.
+ * quiesced state.
  */
 export function evicted(
   members: string,

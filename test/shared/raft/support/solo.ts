@@ -27,7 +27,7 @@ export interface SoloOptions {
   readonly level?: number;
   readonly settings?: SettingOverrides;
   readonly seed?: number;
-  /** Whether the node was quiet before this start. */
+  /** Whether the node was quiesced before this start. */
   readonly quiet?: boolean;
   /** The leader that the node has stored for its current term. */
   readonly leader?: StoredLeader;

@@ -93,7 +93,7 @@ const limits = fc.record({
   keysPerFlush: fc.integer({ min: 1, max: 3 }),
   deletedKeys: fc.constantFrom(0, 1, 1000),
   prefixesLookedUp: fc.constantFrom(1, 256),
-  quietRecords: fc.constantFrom(0, 2),
+  quiescedRecords: fc.constantFrom(0, 2),
 });
 
 const node = new TestStorage();

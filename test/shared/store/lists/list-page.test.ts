@@ -54,7 +54,7 @@ test("a page equals the model's, wherever the changes are, and whatever happens 
     dirtyKeys: fc.constantFrom(1, 100, 10_000),
     keysPerFlush: fc.constantFrom(20, 10_000),
     deletedKeys: fc.constant(2),
-    quietRecords: fc.constant(0),
+    quiescedRecords: fc.constant(0),
   });
   const property = fc.property(limits, fc.array(step, { minLength: 20, maxLength: 40 }), (given, steps) => {
     const bench = new Bench(given).atLevel(LEVEL_WITH_TRIMMING);

@@ -54,7 +54,7 @@ test.for(seeds(4))(
       keysPerFlush: 1,
       // A prefix deletion uses a range tombstone for the keys beyond this number.
       deletedKeys: random.pick([1, 1000]),
-      quietRecords: 0,
+      quiescedRecords: 0,
     });
 
     for (let step = 0; step < STEPS; step++) {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Machine } from "../../../../support/virtual/machine.ts";
-import { isQuiet, quietCluster } from "../../../../support/virtual/quiet.ts";
+import { isQuiesced, quiescedCluster } from "../../../../support/virtual/quiescence.ts";
 import type { Fate, World } from "../../../../support/virtual/world.ts";
 import { cluster } from "../../../../support/virtual/world.ts";
 
@@ -71,12 +71,12 @@ test("a follower stays healthy if one probe of its leader is lost, and sends no 
   expect(probes).toBe(3);
 });
 
-test("a quiet cluster sends no RPCs and is healthy, even after a follower could not reach its leader", async () => {
-  const world = await quietCluster();
+test("a quiesced cluster sends no RPCs and is healthy, even after a follower could not reach its leader", async () => {
+  const world = await quiescedCluster();
   const [node] = world.followers as [Machine];
   block(world, node, { failure: "refused" });
   await world.answer(world.leader.execute("SET x=1"));
-  await world.until(() => world.machines.every(isQuiet), 3000);
+  await world.until(() => world.machines.every(isQuiesced), 3000);
   let rpcs = 0;
   world.fate = () => {
     rpcs++;

@@ -1,9 +1,9 @@
 import type { Uses } from "../context/node-context.ts";
 
-type QuietSnapshotContext = Uses<"applier" | "raft" | "schedule">;
+type QuiescedSnapshotContext = Uses<"applier" | "raft" | "schedule">;
 
 /**
- * How long a node stays quiet before it takes the snapshot. A group quiesces even between commands that are a fraction of a
+ * How long a node stays quiesced before it takes the snapshot. A group quiesces even between commands that are a fraction of a
  * second apart, but is evicted only after ten idle seconds. The platform bills this wait, so it is short.
  */
 const WAIT_MS = 2000;
@@ -12,12 +12,12 @@ const WAIT_MS = 2000;
  * Snapshots a volatile state machine before its node may be evicted, because each wakeup reads every entry since the last
  * snapshot (`snapshotAfterEntries`). A busy node has no wakeups, so it takes no such snapshots.
  */
-export class QuietSnapshot {
+export class QuiescedSnapshot {
   /** When the snapshot is due; Infinity if none is planned. */
   deadline = Number.POSITIVE_INFINITY;
-  readonly #context: QuietSnapshotContext;
+  readonly #context: QuiescedSnapshotContext;
 
-  constructor(context: QuietSnapshotContext) {
+  constructor(context: QuiescedSnapshotContext) {
     this.#context = context;
   }
 

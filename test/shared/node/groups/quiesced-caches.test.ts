@@ -8,7 +8,7 @@ import { rest } from "../../../support/virtual/objects.ts";
 import { commandEntry, TestStorage } from "../../store/support.ts";
 
 test("an idle member drops the caches that a stale read has filled, after waiting briefly for further reads", async () => {
-  const group = await Group.start(REGISTERS[0]!, { dropsCachesWhenQuiet: true });
+  const group = await Group.start(REGISTERS[0]!, { dropsCachesWhenQuiesced: true });
   await group.swap("k", "v");
   await rest(group);
   const store = group.stateMachineOf(group.B) as KeyValueStore;

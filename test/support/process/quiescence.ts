@@ -3,8 +3,8 @@ import type { Cluster } from "./cluster.ts";
 import { call } from "./http.ts";
 import type { TestNode } from "./test-node.ts";
 
-/** Waits until every running node reports that it is healthy and quiet. The health check does not wake a node. */
-export function allQuiet(cluster: Cluster<TestNode>): Promise<true> {
+/** Waits until every running node reports that it is healthy and quiesced. The health check does not wake a node. */
+export function allQuiesced(cluster: Cluster<TestNode>): Promise<true> {
   return until("all are quiet", async () => {
     for (const node of cluster.running) {
       const { status, text } = await call(`${node.url}/health`);

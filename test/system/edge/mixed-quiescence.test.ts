@@ -4,13 +4,13 @@ import type { MixedOptions } from "../../support/edge/mixed-cluster.ts";
 import { MixedCluster } from "../../support/edge/mixed-cluster.ts";
 import { countsOf, difference } from "../../support/edge/object-counts.ts";
 import { post } from "../../support/process/http.ts";
-import { allQuiet } from "../../support/process/quiet.ts";
+import { allQuiesced } from "../../support/process/quiescence.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
 
 /**
- * Tests that Durable Objects and processes go quiet together, based only on the leader's setting. Traffic is
+ * Tests that Durable Objects and processes quiesce together, based only on the leader's setting. Traffic is
  * counted outside the nodes.
  */
 
@@ -36,7 +36,7 @@ async function open(sandbox: Sandbox, options: MixedOptions, leaders: string): P
 
 /** Checks that no messages pass between any nodes, and that no alarm is set. */
 async function expectSilence({ edge, wires, cluster }: MixedCluster): Promise<void> {
-  await allQuiet(cluster);
+  await allQuiesced(cluster);
   // Wait first, because the last messages may still be in flight.
   const before = await until("the wires are still", async () => {
     const passed = wires.map((wire) => wire.passed);
@@ -69,9 +69,9 @@ test.concurrent.for([
     // The node that receives a request wakes the nodes that it needs, whether it is a Durable Object or a process. No
     // election starts.
     for (const node of cluster.nodes) {
-      await allQuiet(cluster);
+      await allQuiesced(cluster);
       expect((await post(`${node.url}/command`, { cmd: `SET x=${node.id}` })).status).toBe(200);
-      await allQuiet(cluster);
+      await allQuiesced(cluster);
       expect(await node.get("x")).toBe(node.id);
     }
     expect(await leader.status()).toMatchObject({ state: "Leader", term });

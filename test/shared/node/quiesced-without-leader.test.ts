@@ -11,7 +11,7 @@ function makeObjects({ machines }: World): void {
 }
 
 /**
- * Asserts that the leaderless nodes enter the quiet state. A client sends a request to each in turn, so that they stop
+ * Asserts that the leaderless nodes quiesce. A client sends a request to each in turn, so that they stop
  * seeking a leader at different times.
  */
 async function expectRest(world: World, machines: readonly Machine[]): Promise<void> {
@@ -23,7 +23,7 @@ async function expectRest(world: World, machines: readonly Machine[]): Promise<v
   for (const machine of machines) machine.events = [];
   await world.run(30_000);
   expect(machines.flatMap((machine) => machine.eventsOf("awake"))).toEqual([]);
-  expect(machines.filter(({ node }) => !node.isQuiet).map(({ id }) => id)).toEqual([]);
+  expect(machines.filter(({ node }) => !node.isQuiesced).map(({ id }) => id)).toEqual([]);
 }
 
 describe("learners", () => {
@@ -41,13 +41,13 @@ describe("learners", () => {
     return { world, voters, learners };
   }
 
-  test("learners that reach no voter enter the quiet state, and do not wake each other", async () => {
+  test("learners that reach no voter quiesce, and do not wake each other", async () => {
     const { world, voters, learners } = await withLearners();
     for (const voter of voters) voter.crash();
     await expectRest(world, learners);
   });
 
-  test("a learner's request wakes voters that entered the quiet state without a leader", async () => {
+  test("a learner's request wakes voters that quiesced without a leader", async () => {
     const { world, voters, learners } = await withLearners();
     for (const voter of voters) world.isolate(voter);
     await expectRest(world, [...voters, ...learners]);
@@ -75,7 +75,7 @@ describe("learners", () => {
     return { world, voters, seekers: [...learners, joiner] };
   }
 
-  test("leaderless learners stay quiet during repeated join requests, and the join completes when voters return", {
+  test("leaderless learners stay quiesced during repeated join requests, and the join completes when voters return", {
     tags: "long",
   }, async () => {
     const { world, seekers } = await withHalfJoined();
@@ -94,7 +94,7 @@ describe("learners", () => {
     await world.answer(joiner.execute("SET x=3"));
   });
 
-  test("a learner that entered the quiet state without a leader wakes for a joining node and directs it to the leader", {
+  test("a learner that quiesced without a leader wakes for a joining node and directs it to the leader", {
     tags: "long",
   }, async () => {
     const { world, voters, learners } = await withLearners();
@@ -132,7 +132,7 @@ describe("before the bootstrap entry has committed", () => {
   }
 
   test.each(["B", "C"])(
-    "nodes become quiet if the first leader crashes during bootstrap, and node %s serves once it is back",
+    "nodes quiesce if the first leader crashes during bootstrap, and node %s serves once it is back",
     async (id) => {
       const { world, founder, others } = await withoutFirstLeader();
       await expectRest(world, others);
@@ -142,7 +142,7 @@ describe("before the bootstrap entry has committed", () => {
     },
   );
 
-  test("a node that entered the quiet state before bootstrap wakes when a new peer calls", async () => {
+  test("a node that quiesced before bootstrap wakes when a new peer calls", async () => {
     const world = new World(["A", "B", "C"]);
     makeObjects(world);
     await world.machine("A").start();
@@ -152,7 +152,7 @@ describe("before the bootstrap entry has committed", () => {
   });
 
   test.each(["A", "B"])(
-    "nodes that entered the quiet state before bootstrap create the cluster when a client writes at %s",
+    "nodes that quiesced before bootstrap create the cluster when a client writes at %s",
     async (id) => {
       const world = new World(["A", "B", "C", "D", "E"]);
       makeObjects(world);

@@ -2,12 +2,12 @@ import type { Machine } from "./machine.ts";
 import type { World, WorldOptions } from "./world.ts";
 import { cluster } from "./world.ts";
 
-export const isQuiet = (machine: Machine): boolean => machine.isUp && machine.node.isQuiet;
+export const isQuiesced = (machine: Machine): boolean => machine.isUp && machine.node.isQuiesced;
 
-/** Returns a cluster that went quiet a minute ago. */
-export async function quietCluster(ids?: readonly string[], options: WorldOptions = {}): Promise<World> {
+/** Returns a cluster that quiesced a minute ago. */
+export async function quiescedCluster(ids?: readonly string[], options: WorldOptions = {}): Promise<World> {
   const world = await cluster(ids, { ...options, limits: { quiesceAfterMs: 2000 } });
-  await world.until(() => world.machines.every(isQuiet));
+  await world.until(() => world.machines.every(isQuiesced));
   await world.run(60_000);
   return world;
 }

@@ -55,7 +55,7 @@ describe("a store that has dropped its caches", () => {
   });
 
   test("dropping caches while the key table is half written does not resurrect a key of a deleted prefix", () => {
-    const bench = new Bench({ dirtyKeys: 1, keysPerFlush: 2, deletedKeys: 1, quietRecords: 0 });
+    const bench = new Bench({ dirtyKeys: 1, keysPerFlush: 2, deletedKeys: 1, quiescedRecords: 0 });
     bench.operations(["a/1", "a/2", "b", "c"].map((key) => put(key, "old")));
     bench.operations([del("a/", { recurse: true })]);
     // The refused put applies the range tombstone to the record, which the change log does not show.
@@ -73,7 +73,7 @@ describe("a store that has dropped its caches", () => {
   ] as const)(
     "dropping caches twice during one write-back round does not bring back a key's %s value",
     ([, change, expected]) => {
-      const bench = new Bench({ dirtyKeys: 5, keysPerFlush: 1, quietRecords: 0 });
+      const bench = new Bench({ dirtyKeys: 5, keysPerFlush: 1, quiescedRecords: 0 });
       const listed = () =>
         bench.store.list("").flatMap(({ key, value }) => (key[0] === "m" ? [] : `${key}=${text(value)}`));
       // The old value of `a` shares a segment with `z`, which the round writes last.

@@ -2,11 +2,11 @@ import { expect } from "vitest";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
-import { allQuiet } from "../../support/process/quiet.ts";
+import { allQuiesced } from "../../support/process/quiescence.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
 /**
- * Tests that idle nodes go quiet if configured to, without losing anything (docs/internals/consensus.md#quiescence).
+ * Tests that idle nodes quiesce if configured to, without losing anything (docs/internals/consensus.md#quiescence).
  */
 
 const QUIET = ["--quiesce-after", "300"];
@@ -20,7 +20,7 @@ async function messages(cluster: Cluster): Promise<number[]> {
   return await Promise.all(cluster.running.map(count));
 }
 
-test.concurrent("an idle cluster goes quiet, and serves the next client request immediately", async ({
+test.concurrent("an idle cluster quiesces, and serves the next client request immediately", async ({
   sandbox,
 }) => {
   // Use a long election timeout, because a woken follower waits only half of it for its leader.
@@ -29,18 +29,18 @@ test.concurrent("an idle cluster goes quiet, and serves the next client request 
   const leader = await cluster.leader();
   const { term } = await leader.status();
   await leader.commandWithRetry("SET x=1");
-  await allQuiet(cluster);
+  await allQuiesced(cluster);
   const before = await messages(cluster);
   // Status requests do not wake the cluster, however many there are.
   for (let i = 0; i < 20; i++) await cluster.statuses();
   expect(await messages(cluster)).toEqual(before);
   for (const node of cluster.nodes) {
-    await allQuiet(cluster);
+    await allQuiesced(cluster);
     expect((await node.command("SET x=2")).status).toBe(200);
     expect(await node.get("x")).toBe("2");
   }
   for (const node of cluster.nodes) {
-    await allQuiet(cluster);
+    await allQuiesced(cluster);
     expect(await node.get("x")).toBe("2");
   }
   expect((await leader.status()).term).toBe(term);
@@ -50,14 +50,14 @@ test.concurrent("an idle cluster goes quiet, and serves the next client request 
   }
 });
 
-test.concurrent("a quiet cluster replaces a killed leader, and goes quiet again after that node returns", async ({
+test.concurrent("a quiesced cluster replaces a killed leader, and quiesces again after that node returns", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC", QUIET);
   cluster.start();
   const leader = await cluster.leader();
   await leader.commandWithRetry("SET x=1");
-  await allQuiet(cluster);
+  await allQuiesced(cluster);
   await leader.kill();
   const [other] = cluster.others(leader);
   await other!.commandWithRetry("SET x=2");
@@ -65,18 +65,18 @@ test.concurrent("a quiet cluster replaces a killed leader, and goes quiet again 
   expect(next).not.toBe(leader);
   await leader.start();
   await cluster.leader();
-  await allQuiet(cluster);
+  await allQuiesced(cluster);
   for (const node of cluster.nodes) expect(await node.get("x")).toBe("2");
 });
 
-test.concurrent("a quiet cluster replaces a cleanly stopped leader without any client request", async ({
+test.concurrent("a quiesced cluster replaces a cleanly stopped leader without any client request", async ({
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC", QUIET);
   cluster.start();
   const leader = await cluster.leader();
   await leader.commandWithRetry("SET x=1");
-  await allQuiet(cluster);
+  await allQuiesced(cluster);
   await leader.stop();
   const next = await cluster.leader();
   expect(await next.get("x")).toBe("1");

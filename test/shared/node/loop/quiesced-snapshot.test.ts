@@ -75,7 +75,7 @@ test.for([0, 1000])(
   },
 );
 
-test("a quiet member stores its snapshot, compacts its log and stops its timer", {
+test("a quiesced member stores its snapshot, compacts its log and stops its timer", {
   tags: "long",
 }, async () => {
   const options = { snapshotAfterEntries: 20, compaction: { leastEntries: 50, keptEntries: 10 } };
@@ -89,7 +89,7 @@ test("a quiet member stores its snapshot, compacts its log and stops its timer",
   expect(world.machines.map((machine) => machine.turns)).toEqual(turns);
 });
 
-test("a snapshot that fails is not tried again while the member stays quiet", async () => {
+test("a snapshot that fails is not tried again while the member stays quiesced", async () => {
   const { world, snapshot, add } = await start(100_000, { snapshotAfterEntries: 20 });
   snapshot.mockImplementation(() => {
     throw new Error("not storable");

@@ -1,37 +1,37 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { Uses } from "../context/node-context.ts";
 
-type QuietCachesContext = Uses<"applier" | "options" | "raft" | "schedule" | "tail">;
+type QuiescedCachesContext = Uses<"applier" | "options" | "raft" | "schedule" | "tail">;
 
-/** On a quiet node, the caches are kept for this long between drops, so that consecutive stale reads can reuse them. */
+/** On a quiesced node, the caches are kept for this long between drops, so that consecutive stale reads can reuse them. */
 const KEPT_FOR_READS_MS = 150;
 
 /**
- * Drops the caches of a quiet node that shares its memory with other nodes (`dropsCachesWhenQuiet`). A stale read
+ * Drops the caches of a quiesced node that shares its memory with other nodes (`dropsCachesWhenQuiesced`). A stale read
  * refills the caches without waking the node, so they are dropped again afterwards. After a single read that happens at
  * once, because the platform bills the time in which a timer is pending. Only reads in quick succession delay the drop with
  * a timer.
  */
-export class QuietCaches {
+export class QuiescedCaches {
   /** When the caches are to be dropped. Infinity: no drop is postponed. */
   deadline = Number.POSITIVE_INFINITY;
-  readonly #context: QuietCachesContext;
+  readonly #context: QuiescedCachesContext;
   readonly #peers: { dropCaches(): void };
   #droppedAt = Number.NEGATIVE_INFINITY;
   #isRead = false;
 
-  constructor(context: QuietCachesContext, peers: { dropCaches(): void }) {
+  constructor(context: QuiescedCachesContext, peers: { dropCaches(): void }) {
     this.#context = context;
     this.#peers = peers;
   }
 
   /**
-   * Drops the caches if the node is in the quiet state and a drop is due. Call it in each loop turn. The entries up to
+   * Drops the caches if the node is quiesced and a drop is due. Call it in each loop turn. The entries up to
    * `needed` must be applied and durable.
    */
   poll(now: number, needed: LogIndex): void {
     const { raft, options, tail, applier } = this.#context;
-    if (!options.dropsCachesWhenQuiet) return;
+    if (!options.dropsCachesWhenQuiesced) return;
     const dueAt = this.#droppedAt + KEPT_FOR_READS_MS;
     const waits = raft.quiet && this.#isRead && now < dueAt;
     this.deadline = waits ? dueAt : Number.POSITIVE_INFINITY;

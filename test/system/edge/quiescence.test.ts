@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { MiniflareEdge } from "../../support/edge/miniflare-edge.ts";
 import type { ObjectCounts } from "../../support/edge/object-counts.ts";
-import { countsOf, difference, quietCounts } from "../../support/edge/object-counts.ts";
+import { countsOf, difference, quiescedCounts } from "../../support/edge/object-counts.ts";
 import { call, post } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";
@@ -10,12 +10,12 @@ import { until } from "../../support/until.ts";
 /** Tests that a cluster of Durable Objects without clients does no work. A wrapper does the counting, not the nodes themselves. */
 
 const entry = "test/worker/support/counting-worker.ts";
-/** The default timings of Durable Objects, but with a shorter idle time before the cluster goes quiet. */
+/** The default timings of Durable Objects, but with a shorter idle time before the cluster quiesces. */
 const CALM = { RAFT_HEARTBEAT: "500", RAFT_ELECTION_TIMEOUT: "2000-4000", RAFT_QUIESCE_AFTER: "2000" };
-/** A quiet cluster must respond within one heartbeat interval plus one election timeout. */
+/** A quiesced cluster must respond within one heartbeat interval plus one election timeout. */
 const WITHIN = "timeout=4500";
 
-/** The counters that must show no activity in a quiet cluster. They include time awake, because Cloudflare bills it. */
+/** The counters that must show no activity in a quiesced cluster. They include time awake, because Cloudflare bills it. */
 const IDLE = ["requests", "calls", "alarmsSet", "alarmsRung", "rowsWritten", "awakeMs", "isAwake"] as const;
 
 const of = (counts: Map<string, ObjectCounts>, name: keyof ObjectCounts) =>
@@ -28,14 +28,14 @@ test.concurrent("an idle cluster sends no RPC, runs no alarm and stays out of me
   const leader = await edge.cluster.leader();
   await leader.commandWithRetry("SET x=1");
   const { term } = await leader.status();
-  const before = await quietCounts(edge);
+  const before = await quiescedCounts(edge);
   await sleep(60_000);
   const idle = difference(await countsOf(edge), before);
   for (const name of IDLE) {
     expect(of(idle, name), name).toEqual([0, 0, 0]);
   }
 
-  // A health or status request loads the Durable Object into memory, but the cluster stays quiet.
+  // A health or status request loads the Durable Object into memory, but the cluster stays quiesced.
   for (const { url } of edge.cluster.nodes) {
     const health = await call(`${url}/health`);
     expect([health.status, JSON.parse(health.text)]).toMatchObject([200, { ok: true, quiet: true }]);
@@ -55,8 +55,8 @@ test.concurrent("an idle cluster sends no RPC, runs no alarm and stays out of me
   for (const node of edge.cluster.nodes) expect(await node.get("x")).toBe("2");
   await edge.cluster.leader();
   expect(await other!.status(), "the leader has resumed its term").toMatchObject({ term, leader: leader.id });
-  // The cluster goes quiet again. After a runtime restart it is still quiet, and still knows its leader.
-  await quietCounts(edge);
+  // The cluster quiesces again. After a runtime restart it is still quiesced, and still knows its leader.
+  await quiescedCounts(edge);
   await edge.restart();
   expect(JSON.parse((await call(`${edge.url}/v1/status/leader`)).text)).toBe(
     leader.url.slice("http://".length),
@@ -64,13 +64,13 @@ test.concurrent("an idle cluster sends no RPC, runs no alarm and stays out of me
   await edge.cluster.leader();
 });
 
-test.concurrent("stopping the leader of a quiet cluster causes an election without any client request", async ({
+test.concurrent("stopping the leader of a quiesced cluster causes an election without any client request", async ({
   sandbox,
 }) => {
   const edge = await MiniflareEdge.open(sandbox, { entry, vars: CALM });
   const leader = await edge.cluster.leader();
   await leader.commandWithRetry("SET x=1");
-  await quietCounts(edge);
+  await quiescedCounts(edge);
   await leader.kill();
   expect(await edge.cluster.leader()).not.toBe(leader);
   const [other] = edge.cluster.others(leader);
@@ -79,10 +79,10 @@ test.concurrent("stopping the leader of a quiet cluster causes an election witho
   await leader.start();
   await edge.cluster.leader();
   expect(await leader.get("x")).toBe("2");
-  await quietCounts(edge);
+  await quiescedCounts(edge);
 });
 
-test.concurrent("a quiet cluster with a live leader serves the first request without an election", async ({
+test.concurrent("a quiesced cluster with a live leader serves the first request without an election", async ({
   sandbox,
 }) => {
   const edge = await MiniflareEdge.open(sandbox, { entry, vars: CALM });
@@ -91,7 +91,7 @@ test.concurrent("a quiet cluster with a live leader serves the first request wit
   const { term } = await leader.status();
   const [other] = edge.cluster.others(leader);
   for (let round = 0; round < 3; round++) {
-    await quietCounts(edge);
+    await quiescedCounts(edge);
     expect((await post(`${other!.url}/command?${WITHIN}`, { cmd: `SET x=${round}` })).status).toBe(200);
   }
   expect(await leader.status()).toMatchObject({ term, state: "Leader" });
@@ -110,13 +110,13 @@ test.concurrent("a Durable Object that crashes in an active cluster restarts wit
     return constructions > counts.get(leader.id)!.constructions;
   });
   await edge.cluster.leader();
-  await quietCounts(edge);
+  await quiescedCounts(edge);
 });
 
-test.concurrent("`raft-lite chaos` finds the leader of a quiet cluster", async ({ sandbox }) => {
+test.concurrent("`raft-lite chaos` finds the leader of a quiesced cluster", async ({ sandbox }) => {
   const edge = await MiniflareEdge.open(sandbox, { entry, vars: CALM });
   await (await edge.cluster.leader()).commandWithRetry("SET x=1");
-  await quietCounts(edge);
+  await quiescedCounts(edge);
   await edge.restart();
   const chaos = async (...words: string[]) => {
     const running = sandbox.raftLite("chaos", [
