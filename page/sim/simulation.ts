@@ -1,5 +1,5 @@
+import { AUTOMATIC_CLUSTER_VERSION } from "../../shared/raft/cluster-version.ts";
 import { hashText } from "../../shared/raft/encoding.ts";
-import { AUTOMATIC_LEVEL } from "../../shared/raft/level.ts";
 import { quorumValue } from "../../shared/raft/quorum.ts";
 import { draw, seedRandom } from "../../shared/raft/random.ts";
 import type { Configuration, Message } from "../../shared/raft/types.ts";
@@ -110,7 +110,7 @@ export class Simulation {
     const ids = [...NODE_IDS.slice(0, nodes)];
     this.initialMembers = {
       clusterId: "sim",
-      level: AUTOMATIC_LEVEL,
+      level: AUTOMATIC_CLUSTER_VERSION,
       slots: ids.map((id) => ({ id, storeId: id, address: id })),
     };
     for (const id of ids) this.addNode(id);

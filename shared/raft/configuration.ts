@@ -1,4 +1,4 @@
-import { FIRST_LEVEL } from "./level.ts";
+import { FIRST_CLUSTER_VERSION } from "./cluster-version.ts";
 import type { Configuration, Learner, Member, NodeId } from "./types.ts";
 
 /** Helper functions for a cluster configuration. The functions that compute majorities are in quorum.ts. */
@@ -8,7 +8,7 @@ export function makeConfiguration(parts: Configuration): Configuration {
   const {
     clusterId,
     slots,
-    level = FIRST_LEVEL,
+    level = FIRST_CLUSTER_VERSION,
     stateMachineVersion = 1,
     learners = [],
     removed = [],
@@ -16,7 +16,7 @@ export function makeConfiguration(parts: Configuration): Configuration {
   return {
     clusterId,
     slots,
-    ...(level > FIRST_LEVEL && { level }),
+    ...(level > FIRST_CLUSTER_VERSION && { level }),
     ...(stateMachineVersion > 1 && { stateMachineVersion }),
     ...(learners.length > 0 && { learners }),
     ...(removed.length > 0 && { removed }),

@@ -1,7 +1,7 @@
+import { CLUSTER_VERSION_WITH_REUSED_IDS, FIRST_CLUSTER_VERSION } from "./cluster-version.ts";
 import { findNode, generationOf, makeConfiguration, nodesOf } from "./configuration.ts";
 import type { Core, LeaderState } from "./core.ts";
 import { configurationOf, electionTimeoutMinMs } from "./core.ts";
-import { FIRST_LEVEL, LEVEL_WITH_REUSED_IDS } from "./level.ts";
 import { changeableConfiguration, changeConfiguration } from "./membership.ts";
 import type { Progress } from "./progress.ts";
 import { recordActivity } from "./quiescence.ts";
@@ -32,7 +32,7 @@ export function addLearner(core: Core, learner: Learner): ChangeRefusal | null {
   const configuration = configurationFor(core);
   if (typeof configuration === "string") return configuration;
   if (findNode(configuration, learner.id) !== undefined) return null;
-  if (generationOf(configuration, learner.id) > 0 && configuration.level! < LEVEL_WITH_REUSED_IDS)
+  if (generationOf(configuration, learner.id) > 0 && configuration.level! < CLUSTER_VERSION_WITH_REUSED_IDS)
     return "older-members";
   // Also drop the unclaimed voter slots. That is safe in the same entry, because they count towards no majority once the
   // cluster is bootstrapped.
@@ -72,7 +72,9 @@ function configurationFor(core: Core): Configuration | ChangeRefusal {
   if (role.type !== "leader") return "not-leader";
   const configuration = changeableConfiguration(core);
   if (configuration === null) return "busy";
-  return (configuration.level ?? FIRST_LEVEL) > FIRST_LEVEL ? configuration : "older-members";
+  return (configuration.level ?? FIRST_CLUSTER_VERSION) > FIRST_CLUSTER_VERSION
+    ? configuration
+    : "older-members";
 }
 
 function remove(

@@ -44,7 +44,7 @@ export type Slot = Member | OpenSlot;
 export interface Configuration {
   readonly clusterId: string;
   readonly slots: readonly Slot[];
-  /** The cluster version, which all members support (level.ts). Default: 1. */
+  /** The cluster version, which all members support (cluster-version.ts). Default: 1. */
   readonly level?: number;
   /** The version of the state machine that all members run. Default: 1. */
   readonly stateMachineVersion?: number;

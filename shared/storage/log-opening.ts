@@ -1,4 +1,4 @@
-import { FIRST_LEVEL } from "../raft/level.ts";
+import { FIRST_CLUSTER_VERSION } from "../raft/cluster-version.ts";
 import type { HardState } from "../raft/types.ts";
 import type { UncountedEntry } from "./entry.ts";
 import { bindEntry, bodyOf, damaged, INSERT_ENTRIES } from "./entry-row.ts";
@@ -65,7 +65,7 @@ export function createLog(storage: DurableStorage, identity: StoreIdentity): voi
 }
 
 function writeFirstEntry(sql: SqlStorage, entry: UncountedEntry): void {
-  const { clusterId, level = FIRST_LEVEL } = entry.configuration!;
+  const { clusterId, level = FIRST_CLUSTER_VERSION } = entry.configuration!;
   insertEntry(sql, entry);
   writeHardState(sql, { term: entry.term, votedFor: null });
   writeMeta(sql, "schemaVersion", schemaVersionOf(level));

@@ -1,20 +1,21 @@
 import { RaftLiteError } from "../errors.ts";
-import { KNOWN_LEVEL } from "../raft/level.ts";
+import { KNOWN_CLUSTER_VERSION } from "../raft/cluster-version.ts";
 import type { SqlStorage } from "./port.ts";
 
 /** The schema version of new storage. It covers the tables below and those of the key-value store. */
 export const SCHEMA_VERSION = 2;
 
 /**
- * Returns the schema version to store once the log has reached a cluster version (level.ts). The stored version never
- * decreases, so a release without that level finds it too new, and rejects the storage instead of misreading it. The version
- * rises only with the level, so a table change that would break older releases needs a new level.
+ * Returns the schema version to store once the log has reached a cluster version (cluster-version.ts). The stored version never
+ * decreases, so a release without that cluster version finds it too new, and rejects the storage instead of misreading it.
+ * The version rises only with the cluster version, so a table change that would break older releases needs a new cluster
+ * version.
  */
-export function schemaVersionOf(level: number): number {
-  return level + 1;
+export function schemaVersionOf(clusterVersion: number): number {
+  return clusterVersion + 1;
 }
 
-const NEWEST_KNOWN = schemaVersionOf(KNOWN_LEVEL);
+const NEWEST_KNOWN = schemaVersionOf(KNOWN_CLUSTER_VERSION);
 
 /**
  * The tables of one node. Every row has a CRC-32C of its other columns (entry-row.ts). SQLite's pages have none, so a flipped

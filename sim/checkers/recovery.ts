@@ -126,13 +126,13 @@ export async function awaitTimers(
 
 /**
  * Runs the final checks after the clients have stopped. The nodes must converge, serve more requests, converge again, hold
- * the same data, and stop. If `mayLackLevel`, nodes may reject commands that need a higher level.
+ * the same data, and stop. If `mayLackClusterVersion`, nodes may reject commands that need a higher cluster version.
  */
-export async function finish(recovery: Recovery, mayLackLevel = false): Promise<void> {
+export async function finish(recovery: Recovery, mayLackClusterVersion = false): Promise<void> {
   await agree(recovery);
   for (const machine of members(recovery)) {
     for (let request = 0; request < requestsPerNode; request++) {
-      if (machine.process !== null) await serve(recovery, machine, mayLackLevel, true);
+      if (machine.process !== null) await serve(recovery, machine, mayLackClusterVersion, true);
     }
   }
   await agree(recovery);
@@ -160,14 +160,14 @@ async function agree(recovery: Recovery): Promise<void> {
 async function serve(
   recovery: Recovery,
   machine: SimulatedMachine,
-  mayLackLevel: boolean,
+  mayLackClusterVersion: boolean,
   mayInstall: boolean,
 ): Promise<void> {
   let heard = "no answer";
   let isInstalling = false;
   recovery.ask(machine, ({ operation, outcome }) => {
     const isTooNew = outcome.type === "none" && outcome.code === "older-members";
-    const isServed = outcome.type === "ok" || (mayLackLevel && isTooNew);
+    const isServed = outcome.type === "ok" || (mayLackClusterVersion && isTooNew);
     const health = "code" in outcome && outcome.code === "stopping" ? machine.node?.health() : undefined;
     isInstalling = health?.healthy === false && health.reason === "it is starting from a snapshot";
     heard = isServed ? "" : `outcome ${outcome.type} of ${operation.name}`;
@@ -175,7 +175,7 @@ async function serve(
   await recovery.runUntil(() => heard !== "no answer", answerMs);
   if (isInstalling && mayInstall) {
     await agree(recovery);
-    return serve(recovery, machine, mayLackLevel, false);
+    return serve(recovery, machine, mayLackClusterVersion, false);
   }
   if (heard !== "") throw fail(recovery, "liveness", `${machine.id} does not serve: ${heard}`);
 }

@@ -54,7 +54,7 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   /** @internal */
   readonly compactionStepMs?: number | undefined;
   /** @internal */
-  readonly keepsFirstLevel?: (() => boolean) | undefined;
+  readonly keepsFirstClusterVersion?: (() => boolean) | undefined;
   readonly clock: MachineClock;
   readonly maxSyncMs: number;
   createStateMachine(): Machine;

@@ -2,7 +2,7 @@ import type { RaftNode } from "../../shared/node/node.ts";
 import type { NodeOptions } from "../../shared/node/node-options.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
-import { LEVEL_WITH_EXPIRY } from "../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_EXPIRY } from "../../shared/raft/cluster-version.ts";
 import { InstanceObserver } from "../invariants/instance-observer.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import type { MachineOptions } from "./machine.ts";
@@ -86,7 +86,7 @@ export class SimulatedDurableObject<
   #boot(): void {
     if (this.process !== null || this.isDown) return;
     const { boot, log } = this.#world.monitor.logs.of(this.id).durable;
-    const mayHoldExpiries = log.at(-1)?.configuration?.level === LEVEL_WITH_EXPIRY;
+    const mayHoldExpiries = log.at(-1)?.configuration?.level === CLUSTER_VERSION_WITH_EXPIRY;
     this.alarm.beginInstance(mayHoldExpiries || (boot > 0 && this.options.alarm !== undefined));
     super.start(!this.alarm.isPending && this.#resumesTerm);
   }

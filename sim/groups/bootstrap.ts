@@ -1,6 +1,6 @@
 import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
+import { CLUSTER_VERSION_WITH_GROUPS } from "../../shared/raft/cluster-version.ts";
 import { makeConfiguration } from "../../shared/raft/configuration.ts";
-import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration, NodeId } from "../../shared/raft/types.ts";
 
 /** Returns the configuration in a Raft group's first log entry, built as in worker/groups/places.ts. */
@@ -8,6 +8,6 @@ export function bootstrapConfiguration(addressOf: (id: NodeId) => string): Confi
   return makeConfiguration({
     clusterId: "0".repeat(32),
     slots: MEMBER_IDS.map((id) => ({ id, storeId: id.toLowerCase().repeat(32), address: addressOf(id) })),
-    level: LEVEL_WITH_GROUPS,
+    level: CLUSTER_VERSION_WITH_GROUPS,
   });
 }

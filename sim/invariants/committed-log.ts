@@ -1,4 +1,4 @@
-import { KNOWN_LEVEL } from "../../shared/raft/level.ts";
+import { KNOWN_CLUSTER_VERSION } from "../../shared/raft/cluster-version.ts";
 import type { LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import { getOrAdd } from "../../shared/util/get-or-add.ts";
@@ -55,12 +55,20 @@ export class CommittedLog {
     { index, term, data }: LogEntry,
     result: unknown,
     nowMs: number,
-    level = KNOWN_LEVEL,
+    clusterVersion = KNOWN_CLUSTER_VERSION,
   ): void {
     this.#runs.get(id)?.at(-1)?.appliedMs.set(index, nowMs);
     if (index <= (this.commands.at(-1)?.index ?? 0)) return;
     const { schema, bytes, time, origin } = data;
-    const command = { index, level, schema, bytes, result, time, ownTerm: origin === null ? term : null };
+    const command = {
+      index,
+      level: clusterVersion,
+      schema,
+      bytes,
+      result,
+      time,
+      ownTerm: origin === null ? term : null,
+    };
     this.commands.push(command);
     this.onCommand?.(command);
   }

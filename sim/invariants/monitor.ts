@@ -2,7 +2,11 @@ import { InvariantViolation } from "../../shared/errors.ts";
 import type { NodeStatus } from "../../shared/node/api.ts";
 import type { NodeEvent } from "../../shared/node/observe/events.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
-import { FIRST_LEVEL, LEVEL_WITH_CHANGES, LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
+import {
+  CLUSTER_VERSION_WITH_CHANGES,
+  CLUSTER_VERSION_WITH_GROUPS,
+  FIRST_CLUSTER_VERSION,
+} from "../../shared/raft/cluster-version.ts";
 import type { CampaignCause, LogIndex, NodeId } from "../../shared/raft/types.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import { BOOTS_PER_GENERATION, MachineNames, machineOrigin, nodeIdOf } from "../cluster/machine-names.ts";
@@ -26,7 +30,7 @@ import { Violation } from "./violation.ts";
  */
 const refusalsOfChanges = ["removed", "join-refused", "not-a-member"];
 const refusalsAtReusedAddress = ["wrong-id", "two-ids-at-one-address"];
-const levelBeforeChanges = `level ${LEVEL_WITH_GROUPS}, but this cluster is at level ${LEVEL_WITH_CHANGES}`;
+const versionBeforeChanges = `level ${CLUSTER_VERSION_WITH_GROUPS}, but this cluster is at level ${CLUSTER_VERSION_WITH_CHANGES}`;
 const refusalsOfNamesakes = ["wrong-store", "duplicate-id"];
 
 /** The names under which events are counted. */
@@ -225,9 +229,10 @@ export class Monitor {
     const origin = entry.data.origin && machineOrigin(entry.data.origin, this.logs.committedConfiguration);
     const named = origin === entry.data.origin ? entry : { ...entry, data: { ...entry.data, origin } };
     this.effects.applied(id, named, result, commit, this.logs.committedTerm(entry.index));
-    const level = this.logs.committedLog[entry.index - 1]?.configuration?.level ?? FIRST_LEVEL;
-    if (level === FIRST_LEVEL) this.#counts.add("commands applied at the first level");
-    this.log.applied(id, entry, result, this.#options.now(), level);
+    const clusterVersion =
+      this.logs.committedLog[entry.index - 1]?.configuration?.level ?? FIRST_CLUSTER_VERSION;
+    if (clusterVersion === FIRST_CLUSTER_VERSION) this.#counts.add("commands applied at the first level");
+    this.log.applied(id, entry, result, this.#options.now(), clusterVersion);
   }
 
   dumped(id: NodeId, index: LogIndex, dump: string): void {
@@ -366,7 +371,7 @@ export class Monitor {
    */
   #noteRefusal(id: NodeId, code: string, message: string): void {
     if (this.onChange !== null && refusalsOfChanges.includes(code)) return;
-    if (code === "protocol-version" && this.hasEarlierProgram() && message.includes(levelBeforeChanges))
+    if (code === "protocol-version" && this.hasEarlierProgram() && message.includes(versionBeforeChanges))
       return;
     if (this.hasReusedAddress && refusalsAtReusedAddress.includes(code)) return;
     if (refusalsOfNamesakes.includes(code) && this.#mayBeOfSuperseded(id, message)) return;

@@ -4,7 +4,7 @@ import { createHandler } from "../../shared/http/handler.ts";
 import type { HandlerOptions } from "../../shared/http/handler-options.ts";
 import { webHost } from "../../shared/http/host.ts";
 import { lockNameOf } from "../../shared/protocol/own-keys.ts";
-import { LEVEL_WITH_LOCKS } from "../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_LOCKS } from "../../shared/raft/cluster-version.ts";
 import { fakeNode, STATUS } from "../shared/http/support.ts";
 import { Bench, put } from "../shared/store/support.ts";
 import { lockKeys } from "./support.ts";
@@ -33,7 +33,7 @@ function asker(store: StoreReader, options: HandlerOptions = {}, node = fakeNode
 }
 
 function benchWith(keys: readonly string[]): Bench {
-  const bench = new Bench().atLevel(LEVEL_WITH_LOCKS);
+  const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_LOCKS);
   for (let at = 0; at < keys.length; at += 4000)
     bench.operations(keys.slice(at, at + 4000).map((key) => put(key, "v")));
   return bench;

@@ -61,6 +61,6 @@ test("a file that uses `#field in value` keeps its #private members", () => {
 
 test("the EC2 bundle has plain methods and #private fields", { tags: "long" }, async () => {
   const archive = gunzipSync(await buildBundle());
-  const texts = ["this.#pieces", "this.ownLevel$", "this.#ownLevel"];
+  const texts = ["this.#pieces", "this.ownClusterVersion$", "this.#ownClusterVersion"];
   expect(texts.map((text) => archive.includes(text))).toEqual([true, true, false]);
 });

@@ -5,8 +5,8 @@ import { classifyError, forbidsRetry } from "../../shared/groups/platform-error.
 import { isReload } from "../../shared/groups/reload.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { DURABLE_OBJECT_BASE } from "../../shared/protocol/durable-object-base.ts";
+import { CLUSTER_VERSION_WITH_GROUPS } from "../../shared/raft/cluster-version.ts";
 import { makeConfiguration } from "../../shared/raft/configuration.ts";
-import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration } from "../../shared/raft/types.ts";
 import { printable } from "../../shared/text/printable.ts";
 import { fieldsOf } from "../../shared/util/json.ts";
@@ -138,7 +138,7 @@ export class MemberStubs {
         storeId: platformIds[at]!.slice(0, 32),
         address: `${DURABLE_OBJECT_BASE}/${id}`,
       })),
-      level: LEVEL_WITH_GROUPS,
+      level: CLUSTER_VERSION_WITH_GROUPS,
     });
   }
 }

@@ -4,7 +4,7 @@ import { NO_FINGERPRINT } from "../../node/dedup/fingerprint.ts";
 import { TIME_HEADER } from "../../protocol/idempotency-key.ts";
 import { creationCall } from "../../protocol/lock-requests.ts";
 import { hasRetryRule } from "../../protocol/retry.ts";
-import { LEVEL_WITH_GROUPS } from "../../raft/level.ts";
+import { CLUSTER_VERSION_WITH_GROUPS } from "../../raft/cluster-version.ts";
 import { SESSION_SCHEMA } from "../../storage/entry.ts";
 import type { SessionCommand } from "../../store/commands/session-command.ts";
 import { encodeSessionCommand, isSessionId } from "../../store/commands/session-command.ts";
@@ -107,10 +107,11 @@ export async function createAndAcquire(
 
 /**
  * A restricted token could claim the id of another token's former session. A group's member has given the request its own call
- * id. A Durable Object does not report its level, and a cluster has no idempotency keys until its leader has raised the level.
+ * id. A Durable Object does not report its cluster version, and a cluster has no idempotency keys until its leader has raised
+ * the cluster version.
  */
 function mayNameSession({ node }: HttpContext, { request, options }: SessionCreation): boolean {
-  const hasCalls = (node.level ?? 0) >= LEVEL_WITH_GROUPS;
+  const hasCalls = (node.level ?? 0) >= CLUSTER_VERSION_WITH_GROUPS;
   return hasCalls && request.access.permissions.hasAll && options.call === undefined;
 }
 

@@ -1,4 +1,4 @@
-import { KNOWN_LEVEL } from "../../raft/level.ts";
+import { KNOWN_CLUSTER_VERSION } from "../../raft/cluster-version.ts";
 import { RELEASE } from "../../release.ts";
 import type { Uses } from "../context/node-context.ts";
 import { bytesLeft } from "../disk/disk-quota.ts";
@@ -59,9 +59,13 @@ export class MetricsReader {
       gauge(
         "level",
         "Cluster version (level) that all members support.",
-        this.#peers.directory.levels.inForce,
+        this.#peers.directory.versions.inForce,
       ),
-      gauge("known_level", "Highest cluster version (level) that this release supports.", KNOWN_LEVEL),
+      gauge(
+        "known_level",
+        "Highest cluster version (level) that this release supports.",
+        KNOWN_CLUSTER_VERSION,
+      ),
       ...this.#diskGauges(),
       gauge(
         "sync_pending_seconds",

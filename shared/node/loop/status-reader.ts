@@ -75,7 +75,7 @@ export class StatusReader {
         address: directory.advertisedAddress,
         leaderAddress: this.addresses().leader,
         clusterSize: directory.known.clusterSize(),
-        level: directory.levels.inForce,
+        level: directory.versions.inForce,
         version: RELEASE,
         lastIndex: view.lastIndex,
         durableIndex,

@@ -66,7 +66,7 @@ export class ProgramCompatibility {
         });
     }
     this.#reported = problem?.message ?? null;
-    const isUnfit = problem !== null || applier.lacksLevel;
+    const isUnfit = problem !== null || applier.lacksClusterVersion;
     if (isUnfit !== raft.isDemoted) raft.step({ type: "demote", isDemoted: isUnfit }, now);
     if (!isUnfit || raft.role !== "Leader" || raft.quiet) this.#successor = null;
     // Request the leadership transfer in every loop turn, because Raft ignores it until the successor has answered a

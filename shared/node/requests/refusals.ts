@@ -98,14 +98,14 @@ export function olderMembersError(cause: string | null = null): RaftLiteError {
   });
 }
 
-/** Returns the error for a first expiring put whose timeout was too short for the leader to raise the level. */
-export function levelTimeoutError(leader: NodeId): RaftLiteError {
+/** Returns the error for a first expiring put whose timeout was too short for the leader to raise the cluster version. */
+export function clusterVersionTimeoutError(leader: NodeId): RaftLiteError {
   const message = "timed out waiting for the leader to enable key expiry; the command was not carried out";
   return new RaftLiteError("timeout", message, { status: 503, details: { outcome: "none", leader } });
 }
 
 /** Returns the error for a held command at a node that has not learned in time whether the cluster supports it. */
-export function levelUnknownError(leader: NodeId, cause: string | null): RaftLiteError {
+export function clusterVersionUnknownError(leader: NodeId, cause: string | null): RaftLiteError {
   const message = "timed out checking whether the cluster supports the command; it was not executed";
   return new RaftLiteError("timeout", withCause(message, cause), {
     status: 503,

@@ -1,4 +1,4 @@
-import { LEVEL_WITH_GROUPS } from "../../raft/level.ts";
+import { CLUSTER_VERSION_WITH_GROUPS } from "../../raft/cluster-version.ts";
 import type { LogIndex } from "../../raft/types.ts";
 import { DELETION_SCHEMA } from "../../storage/deletion.ts";
 import type { LogEntry } from "../../storage/entry.ts";
@@ -31,11 +31,11 @@ export class Eraser {
     this.#parts = parts;
   }
 
-  /** Whether the next entry may be applied now. `level` is the cluster version before that entry. */
-  admits(entry: LogEntry, level: number): boolean {
+  /** Whether the next entry may be applied now. `clusterVersion` is the cluster version before that entry. */
+  admits(entry: LogEntry, clusterVersion: number): boolean {
     const isDeletion =
       entry.data.schema === DELETION_SCHEMA &&
-      level >= LEVEL_WITH_GROUPS &&
+      clusterVersion >= CLUSTER_VERSION_WITH_GROUPS &&
       "erase" in this.#parts.stateMachine;
     this.#deletion = isDeletion ? entry : null;
     return !this.awaitsWrite;

@@ -1,4 +1,4 @@
-import { AUTOMATIC_LEVEL } from "../../raft/level.ts";
+import { AUTOMATIC_CLUSTER_VERSION } from "../../raft/cluster-version.ts";
 import type { Admission, CommandBytes } from "../../storage/admission.ts";
 import type { Expiries } from "../../storage/expiries.ts";
 import type { CommandRunner } from "./command-runner.ts";
@@ -14,8 +14,8 @@ export const KIND: unique symbol = Symbol.for("raft-lite.kind");
 export type MachineKind = StoreKind | ObjectKind | CustomKind;
 
 interface AnyKind {
-  /** The highest cluster version whose entries the state machine can apply. Compare it with `knowsLevel`. */
-  readonly knownLevel: number;
+  /** The highest cluster version whose entries the state machine can apply. Compare it with `knowsClusterVersion`. */
+  readonly knownClusterVersion: number;
   /**
    * A handler of `defineStateMachine` has failed on a frozen constant of `initial`. Release 0.4 copied such a constant, so the
    * same command may have succeeded and been acknowledged there.
@@ -51,7 +51,7 @@ export interface CustomKind extends AnyKind {
 /** The kind of a state machine that declares none. */
 export const CUSTOM: CustomKind = {
   type: "custom",
-  knownLevel: AUTOMATIC_LEVEL,
+  knownClusterVersion: AUTOMATIC_CLUSTER_VERSION,
   hasFailedOnFrozen: false,
   drawsRandom: false,
 };

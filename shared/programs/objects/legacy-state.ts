@@ -46,14 +46,14 @@ export class LegacyState {
     return this.#replica?.since?.(schema, bytes) ?? null;
   }
 
-  /** Applies a logged command. `level` is the cluster version as of this entry. */
-  apply(entry: LogEntry, level: number): unknown {
+  /** Applies a logged command. `clusterVersion` is the cluster version as of this entry. */
+  apply(entry: LogEntry, clusterVersion: number): unknown {
     const result = this.#use(`the command at Raft index ${entry.index}`, (machine) => {
-      machine.followLevel?.(level);
+      machine.followLevel?.(clusterVersion);
       // An unknown command is an error only above cluster version 1, because at version 1 members accept commands that they
       // do not know (common-version.ts).
-      if (level > 1 && this.since(entry.data) === null) throw new Error("it has no such command");
-      this.#commands.push({ entry, level });
+      if (clusterVersion > 1 && this.since(entry.data) === null) throw new Error("it has no such command");
+      this.#commands.push({ entry, level: clusterVersion });
       return machine.apply(entry);
     });
     if (this.problem === null) return result;

@@ -15,8 +15,8 @@ export const ALL_KEYS: readonly TouchedKey[] = [{ key: "", isPrefix: true }];
  */
 export interface CommandFormat {
   /**
-   * Returns the lowest cluster version (raft/level.ts) that supports the command. Must not throw. The result for given bytes
-   * must never change after a release, or two releases would compute different states from one log.
+   * Returns the lowest cluster version (raft/cluster-version.ts) that supports the command. Must not throw. The result for
+   * given bytes must never change after a release, or two releases would compute different states from one log.
    */
   readonly levelOf: (bytes: Uint8Array) => number;
   /** Describes the command in one line, for /status and the node's log output. */

@@ -35,7 +35,10 @@ export const HAS_EXPIRY_TIME = 0x80;
  */
 export type Expiry = { readonly inMs: number } | { readonly atMs: number };
 
-/** Throws `bad-expiry` 400 or `value-too-large` 413. The limits are part of level 8: changing one needs a new level. */
+/**
+ * Throws `bad-expiry` 400 or `value-too-large` 413. The limits are part of cluster version 8: changing one needs a new
+ * cluster version.
+ */
 export function checkExpiry(expiry: Expiry, valueLength: number, position: number): void {
   const problem = problemOf(expiry);
   if (problem !== null)

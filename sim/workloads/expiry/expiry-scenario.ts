@@ -1,5 +1,5 @@
 import { expiriesOf } from "../../../shared/node/state-machine/kind.ts";
-import { LEVEL_WITH_EXPIRY } from "../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_EXPIRY } from "../../../shared/raft/cluster-version.ts";
 import type { Expiry } from "../../../shared/store/commands/operation-rules.ts";
 import type { Operation } from "../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/commands/operations.ts";
@@ -188,8 +188,8 @@ export class ExpiryScenario implements WorkloadScenario {
     this.#isSettling = true;
     alignClocks(cluster);
     await this.#awaitExpiries("after the faults");
-    // A member that is gone permanently can keep the level down for longer than a run lasts.
-    if ((cluster.monitor.logs.committedConfiguration?.level ?? 0) < LEVEL_WITH_EXPIRY) return;
+    // A member that is gone permanently can keep the cluster version down for longer than a run lasts.
+    if ((cluster.monitor.logs.committedConfiguration?.level ?? 0) < CLUSTER_VERSION_WITH_EXPIRY) return;
     const expiry = { inMs: this.#random.pick([1000, 3000, MAX_DURATION_MS]) };
     const put = { type: "put", key: "last", value: new Uint8Array(1), flags: 0, cas: null, expiry } as const;
     const command = {

@@ -1,4 +1,4 @@
-import { LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_LOCKS } from "../../../shared/raft/cluster-version.ts";
 import type { SessionTerms } from "../../../shared/store/commands/session-command.ts";
 import type { StepError, TransactionStep } from "../../../shared/store/commands/transaction.ts";
 import type { StoredKey } from "../../../shared/store/keys/stored-key.ts";
@@ -36,10 +36,10 @@ export class ReferenceLocks {
   }
 
   /**
-   * Executes a request, and returns the expected response. For a command, `index` and `level` are the log index and cluster
+   * Executes a request, and returns the expected response. For a command, `index` and `clusterVersion` are the log index and cluster
    * version of its entry.
    */
-  execute(request: LockRequest, index = 0, level = LEVEL_WITH_LOCKS): unknown {
+  execute(request: LockRequest, index = 0, clusterVersion = CLUSTER_VERSION_WITH_LOCKS): unknown {
     switch (request.type) {
       case "list":
         return this.#list();
@@ -48,7 +48,11 @@ export class ReferenceLocks {
       case "transaction":
         return this.#transaction(request.steps, index);
       case "set":
-        this.#put(step("set", request.key, { value: request.value }), index, level >= LEVEL_WITH_LOCKS);
+        this.#put(
+          step("set", request.key, { value: request.value }),
+          index,
+          clusterVersion >= CLUSTER_VERSION_WITH_LOCKS,
+        );
         return "OK";
       case "create":
         return this.#create(request.session);

@@ -1,4 +1,4 @@
-import { LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_LOCKS } from "../../../shared/raft/cluster-version.ts";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import { decodeOperations } from "../../../shared/store/commands/placed-operations.ts";
 import type { HistoryRecord } from "../../checkers/history.ts";
@@ -82,7 +82,7 @@ export function replay(
   reference: ReferenceStore,
   { index, level, schema, bytes, time }: CommittedCommand,
 ): unknown {
-  reference.skipsUnchanged = level >= LEVEL_WITH_LOCKS;
+  reference.skipsUnchanged = level >= CLUSTER_VERSION_WITH_LOCKS;
   if (schema === TEXT_SCHEMA) return reference.command(index, new TextDecoder().decode(bytes));
   const { operations, atomic } = decodeOperations(bytes);
   return reference.operations(index, operations, atomic, time);

@@ -1,7 +1,7 @@
 import type { StatementSync } from "node:sqlite";
 import { DatabaseSync } from "node:sqlite";
 import type { Command } from "../../../shared/node/state-machine/command.ts";
-import { FIRST_LEVEL } from "../../../shared/raft/level.ts";
+import { FIRST_CLUSTER_VERSION } from "../../../shared/raft/cluster-version.ts";
 import type { LogEntry } from "../../../shared/storage/entry.ts";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import { bindEntry, ENTRY_COLUMNS } from "../../../shared/storage/entry-row.ts";
@@ -122,7 +122,7 @@ export class Bench {
   readonly #log: LogEntry[] = [];
   #search: { steps: ReturnType<KeyValueStore["neededEntries"]>; upTo: number } | null = null;
   readonly #limits: Partial<KeySpaceLimits>;
-  #level = FIRST_LEVEL;
+  #clusterVersion = FIRST_CLUSTER_VERSION;
 
   /** With the default `limits`, every flush brings the key table up to date. */
   constructor(limits: Partial<KeySpaceLimits> = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1e6 }) {
@@ -133,8 +133,8 @@ export class Bench {
   }
 
   /** Sets the cluster version. Call it before the first entry, so that it applies to the whole log. */
-  atLevel(level: number): this {
-    this.#level = level;
+  atClusterVersion(level: number): this {
+    this.#clusterVersion = level;
     this.store.followLevel(level);
     return this;
   }
@@ -175,7 +175,7 @@ export class Bench {
   crash(): ApplyResult[] {
     this.#search = null;
     this.store = new KeyValueStore(this.#limits);
-    this.store.followLevel(this.#level);
+    this.store.followLevel(this.#clusterVersion);
     this.store.open(this.storage, this.durable);
     return this.#log.slice(this.durable).map((entry) => this.store.apply(entry));
   }

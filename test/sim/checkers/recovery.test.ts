@@ -163,10 +163,10 @@ test.each([
   ["no-leader", true, false],
 ])(
   "if a node rejects a request with %s (cluster at its first version: %s), the recovery check passes: %s",
-  async (code, isAtFirstLevel, isWell) => {
+  async (code, isAtFirstClusterVersion, isWell) => {
     const record = { operation: { name: "LOCK x" }, outcome: { type: "none", code } };
     const ask: Recovery["ask"] = (_machine, heard) => heard(record as HistoryRecord<{ name: string }>);
-    const end = finish({ ...recoveryOf(well), ask }, isAtFirstLevel);
+    const end = finish({ ...recoveryOf(well), ask }, isAtFirstClusterVersion);
     if (isWell) await end;
     else await expect(end).rejects.toMatchObject(named("liveness", "A does not serve"));
   },

@@ -1,6 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { peerReleaseRefusal } from "../../../shared/node/peers/identity/peer-refusals.ts";
-import { LEVEL_WITH_CHANGES, LEVEL_WITH_GROUPS } from "../../../shared/raft/level.ts";
+import {
+  CLUSTER_VERSION_WITH_CHANGES,
+  CLUSTER_VERSION_WITH_GROUPS,
+} from "../../../shared/raft/cluster-version.ts";
 import type { DiskContent } from "../../../sim/cluster/observed-disk.ts";
 import { Counts } from "../../../sim/counts.ts";
 import { Monitor } from "../../../sim/invariants/monitor.ts";
@@ -302,8 +305,8 @@ describe("identity and the node", () => {
 });
 
 test("`nobody-is-refused` accepts the refusal of an earlier release only if one has run", () => {
-  const peer = { id: "B", level: LEVEL_WITH_GROUPS } as Parameters<typeof peerReleaseRefusal>[0];
-  const { code, message } = peerReleaseRefusal(peer, null, LEVEL_WITH_CHANGES);
+  const peer = { id: "B", level: CLUSTER_VERSION_WITH_GROUPS } as Parameters<typeof peerReleaseRefusal>[0];
+  const { code, message } = peerReleaseRefusal(peer, null, CLUSTER_VERSION_WITH_CHANGES);
   const refuse = (hasEarlierProgram: boolean) =>
     watch((monitor) => {
       started(monitor, {});

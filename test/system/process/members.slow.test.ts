@@ -1,7 +1,7 @@
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
+import { AUTOMATIC_CLUSTER_VERSION } from "../../../shared/raft/cluster-version.ts";
 import { call } from "../../support/process/http.ts";
 import type { ProcessNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
@@ -144,7 +144,7 @@ test("under `raft-lite start`, a node whose data was wiped prints a rejoin comma
   const first = sandbox.raftLite("start", words);
   await until("three voters at one level", async () => {
     const { raft } = JSON.parse((await call(`http://127.0.0.1:${port! + 1}/status`)).text);
-    return raft.level === AUTOMATIC_LEVEL && raft.appliedIndex === raft.lastIndex;
+    return raft.level === AUTOMATIC_CLUSTER_VERSION && raft.appliedIndex === raft.lastIndex;
   });
   first.signal("SIGINT");
   await first.ended();

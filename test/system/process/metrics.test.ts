@@ -2,7 +2,7 @@ import { Agent } from "node:http";
 import { expect } from "vitest";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { connect, watch } from "../../../exports/client.ts";
-import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
+import { AUTOMATIC_CLUSTER_VERSION } from "../../../shared/raft/cluster-version.ts";
 import { RELEASE } from "../../../shared/release.ts";
 import { call } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -34,7 +34,7 @@ test("/metrics reports the package version, sessions, held locks, and rejected r
 
   expect(samplesOf((await cluster.metricsText(node)).replaceAll("raft_lite_", ""))).toMatchObject({
     [`build_info{node="A",version="${RELEASE}"}`]: 1,
-    level: AUTOMATIC_LEVEL,
+    level: AUTOMATIC_CLUSTER_VERSION,
     sessions: 1,
     locks: 300,
     'refused_requests_total{code="bad-json"}': 1,

@@ -1,5 +1,5 @@
 import type { Command } from "../../../shared/node/state-machine/command.ts";
-import { KNOWN_LEVEL } from "../../../shared/raft/level.ts";
+import { KNOWN_CLUSTER_VERSION } from "../../../shared/raft/cluster-version.ts";
 import type { LogEntry } from "../../../shared/storage/entry.ts";
 import type { Random } from "../../../sim/random.ts";
 import { commandEntry } from "../../shared/store/support.ts";
@@ -43,7 +43,7 @@ export class History {
   constructor(random: Random, trace: (line: string) => void) {
     this.random = random;
     this.trace = trace;
-    this.level = random.chance(0.7) ? KNOWN_LEVEL : random.pick([2, 3, 4, 6]);
+    this.level = random.chance(0.7) ? KNOWN_CLUSTER_VERSION : random.pick([2, 3, 4, 6]);
     const folders = random.chance(0.3) ? UNUSUAL_FOLDERS : FOLDERS;
     const length = random.pick([1, 2, 3, 5, 10, 20]);
     this.keys = ["a", ...folders.flatMap((folder) => Array.from({ length }, (_, at) => folder + at))].sort(
@@ -51,7 +51,7 @@ export class History {
     );
     this.prefixes = ["", "a", "a/1", "c/1", ...folders, ...folders];
     this.padding = random.pick([0, 20, 300]);
-    this.expiringShare = this.level === KNOWN_LEVEL ? random.pick([0, 0.2, 0.7]) : 0;
+    this.expiringShare = this.level === KNOWN_CLUSTER_VERSION ? random.pick([0, 0.2, 0.7]) : 0;
     this.#models = [new Model(this.keys)];
   }
 

@@ -1,4 +1,7 @@
-import { LEVEL_WITH_GROUPS, LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
+import {
+  CLUSTER_VERSION_WITH_GROUPS,
+  CLUSTER_VERSION_WITH_LOCKS,
+} from "../../../shared/raft/cluster-version.ts";
 import { DELETED, DELETION_SCHEMA } from "../../../shared/storage/deletion.ts";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import type { Operation, PutOperation } from "../../../shared/store/commands/operations.ts";
@@ -136,7 +139,7 @@ export class Writer {
 
   /** Deletes the whole state, as the deletion of a group does. */
   erase(): Write {
-    if (this.#history.level < LEVEL_WITH_GROUPS) return this.deletePrefixes([""]);
+    if (this.#history.level < CLUSTER_VERSION_WITH_GROUPS) return this.deletePrefixes([""]);
     const isAllowed = this.#model.takenKeys().length === 0;
     if (isAllowed) this.#model.erase();
     const command = { schema: DELETION_SCHEMA, bytes: new Uint8Array(0) };
@@ -144,7 +147,7 @@ export class Writer {
   }
 
   get #hasLocks(): boolean {
-    return this.#history.level >= LEVEL_WITH_LOCKS;
+    return this.#history.level >= CLUSTER_VERSION_WITH_LOCKS;
   }
 
   #some<Item>(most: number, draw: (at: number) => Item): Item[] {

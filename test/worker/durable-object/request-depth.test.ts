@@ -1,7 +1,7 @@
 import { runInDurableObject } from "cloudflare:test";
 import { expect, it } from "vitest";
 import { packExchange } from "../../../shared/node/wire/wire-packed.ts";
-import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
+import { AUTOMATIC_CLUSTER_VERSION } from "../../../shared/raft/cluster-version.ts";
 import type { LeaderSource } from "../../../worker/durable-object/create-raft-object.ts";
 import { until } from "../../support/until.ts";
 import { ask, command, ids, leaderOf, metricOf, statusOf, stubOf } from "../support/cluster.ts";
@@ -22,7 +22,15 @@ async function leaderAtLimit(lateMs: number) {
     const value = (at: number) => setAlarm(alarmsSet++ === 0 ? at + lateMs : at);
     Object.defineProperty(storage, "setAlarm", { value, configurable: true });
   });
-  const head = { version: AUTOMATIC_LEVEL, level: AUTOMATIC_LEVEL, clusterId, id, storeId, to, depth: 16 };
+  const head = {
+    version: AUTOMATIC_CLUSTER_VERSION,
+    level: AUTOMATIC_CLUSTER_VERSION,
+    clusterId,
+    id,
+    storeId,
+    to,
+    depth: 16,
+  };
   const args = addDepth("exchange", [packExchange(head, []), id], head.depth);
   await stubOf(leader).exchange(...(args as [Uint8Array, string]));
   return { leader, follower: id, hasRung: () => alarmsSet > 1 };

@@ -2,7 +2,7 @@ import { runInDurableObject } from "cloudflare:test";
 import { describe, expect, it, vi } from "vitest";
 import type { ExchangeBody } from "../../../shared/node/ports.ts";
 import { packExchange } from "../../../shared/node/wire/wire-packed.ts";
-import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
+import { AUTOMATIC_CLUSTER_VERSION } from "../../../shared/raft/cluster-version.ts";
 import { RELEASE } from "../../../shared/release.ts";
 import { readConfig } from "../../../worker/config/config.ts";
 import { DepthTracker } from "../../../worker/durable-object/request-depth.ts";
@@ -50,8 +50,8 @@ describe("RPCs between Durable Objects", () => {
     await leaderOf();
     const { clusterId, storeId } = (await statusOf("B")).raft;
     const introduction = {
-      version: AUTOMATIC_LEVEL,
-      level: AUTOMATIC_LEVEL,
+      version: AUTOMATIC_CLUSTER_VERSION,
+      level: AUTOMATIC_CLUSTER_VERSION,
       release: RELEASE,
       clusterId,
       id: "B",

@@ -1,4 +1,4 @@
-import { AUTOMATIC_LEVEL, LEVEL_WITH_EXPIRY } from "../../../raft/level.ts";
+import { AUTOMATIC_CLUSTER_VERSION, CLUSTER_VERSION_WITH_EXPIRY } from "../../../raft/cluster-version.ts";
 import type { NodeId } from "../../../raft/types.ts";
 import { RELEASE } from "../../../release.ts";
 import type { Histories, Introduction, JoinOptions } from "../../wire/messages.ts";
@@ -30,7 +30,7 @@ export interface SelfOptions {
   /** The version of this node's state machine. Default: 1. */
   readonly stateMachineVersion?: number;
   /** The highest cluster version that this node's state machine supports. */
-  readonly knownLevel?: number;
+  readonly knownClusterVersion?: number;
   /** Whether this node has no disk space for new values. */
   readonly isFull?: () => boolean;
 }
@@ -97,14 +97,21 @@ export class SelfIntroduction {
     )
       return made;
     this.#histories = histories;
-    const { id, storeId, run, stateMachineVersion = 1, knownLevel = AUTOMATIC_LEVEL } = this.#options;
+    const {
+      id,
+      storeId,
+      run,
+      stateMachineVersion = 1,
+      knownClusterVersion = AUTOMATIC_CLUSTER_VERSION,
+    } = this.#options;
     const otherAddresses = (joins && this.#options.otherAddresses?.()) ?? [];
     this.#made = {
       version,
-      // Earlier releases read `level` as all levels up to it, and would raise a cluster with a store to an object's level.
-      ...(knownLevel >= LEVEL_WITH_EXPIRY
-        ? { level: AUTOMATIC_LEVEL, extraLevel: knownLevel }
-        : { level: knownLevel }),
+      // Earlier releases read `level` as all cluster versions up to it, and would raise a cluster with a store to an object's
+      // cluster version.
+      ...(knownClusterVersion >= CLUSTER_VERSION_WITH_EXPIRY
+        ? { level: AUTOMATIC_CLUSTER_VERSION, extraLevel: knownClusterVersion }
+        : { level: knownClusterVersion }),
       release: RELEASE,
       ...(stateMachineVersion > 1 && { stateMachineVersion, asksForVersion: true }),
       clusterId,

@@ -1,6 +1,6 @@
 import type { Refusal } from "../../../protocol/refusal.ts";
 import { causeOf, isRefusal } from "../../../protocol/refusal.ts";
-import { knowsLevel } from "../../../raft/level.ts";
+import { knowsClusterVersion } from "../../../raft/cluster-version.ts";
 import type { LogIndex, NodeId, Term } from "../../../raft/types.ts";
 import type { CommandBytes } from "../../../storage/admission.ts";
 import type { Payload } from "../../../storage/entry.ts";
@@ -61,10 +61,10 @@ export abstract class AdmissionPolicy {
   /** Whether the backlog is full, so that further commands must queue. */
   abstract isFull(now: number): boolean;
   abstract noticeApplied(now: number): void;
-  /** Implements `append`. `level` is the newest cluster version in the log. */
+  /** Implements `append`. `clusterVersion` is the newest cluster version in the log. */
   protected abstract admit(
     command: Payload,
-    level: number,
+    clusterVersion: number,
     awaitedBy: NodeId | undefined,
     now: number,
   ): Appended;
@@ -73,8 +73,10 @@ export abstract class AdmissionPolicy {
   append(command: Payload, awaitedBy: NodeId | undefined, now: number): Appended {
     const { kind, raft } = this.context;
     // The applied cluster version would not do, because the log may hold unapplied changes that need a newer one.
-    const level = raft.configuration?.level ?? 0;
-    return knowsLevel(kind.knownLevel, level) ? this.admit(command, level, awaitedBy, now) : NOT_READY;
+    const clusterVersion = raft.configuration?.level ?? 0;
+    return knowsClusterVersion(kind.knownClusterVersion, clusterVersion)
+      ? this.admit(command, clusterVersion, awaitedBy, now)
+      : NOT_READY;
   }
 
   /** Returns the result for a command that a leader has refused for this reason, or undefined if it should be sent again. */

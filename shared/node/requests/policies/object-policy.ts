@@ -1,4 +1,4 @@
-import { LEVEL_WITH_CHANGES } from "../../../raft/level.ts";
+import { CLUSTER_VERSION_WITH_CHANGES } from "../../../raft/cluster-version.ts";
 import type { LogIndex, NodeId, Term } from "../../../raft/types.ts";
 import { DELETION_SCHEMA } from "../../../storage/deletion.ts";
 import type { Payload } from "../../../storage/entry.ts";
@@ -92,16 +92,22 @@ export class ObjectPolicy extends AdmissionPolicy {
     return this.#hold !== null && wallTime >= this.#hold.from && wallTime < this.#hold.to;
   }
 
-  protected admit(command: Payload, level: number, awaitedBy: NodeId | undefined, now: number): Appended {
+  protected admit(
+    command: Payload,
+    clusterVersion: number,
+    awaitedBy: NodeId | undefined,
+    now: number,
+  ): Appended {
     const { runner } = this;
     const { applier, lastWallTime } = this.context;
     if (command.schema !== IMPORT_SCHEMA && this.#isHeld(lastWallTime)) return NOT_READY;
     if (command.schema === DELETION_SCHEMA) return this.log(command, awaitedBy, now);
-    // Below `LEVEL_WITH_CHANGES`, log the command itself instead of its state change. The command may come from a member
-    // that still runs the earlier program.
-    if (level < LEVEL_WITH_CHANGES)
+    // Below `CLUSTER_VERSION_WITH_CHANGES`, log the command itself instead of its state change. The command may come from a
+    // member that still runs the earlier program.
+    if (clusterVersion < CLUSTER_VERSION_WITH_CHANGES)
       return runner.mayLog(command) ? this.log(command, awaitedBy, now) : NOT_READY;
-    if (!this.isCurrent || applier.level < LEVEL_WITH_CHANGES || runner.problem !== null) return NOT_READY;
+    if (!this.isCurrent || applier.clusterVersion < CLUSTER_VERSION_WITH_CHANGES || runner.problem !== null)
+      return NOT_READY;
     const hasExpired = command.time > (callOf(command.origin)?.until ?? command.time);
     if (hasExpired)
       return this.propose([{ ...command, ...runner.labelOnly(command) }], () => false, awaitedBy, now);

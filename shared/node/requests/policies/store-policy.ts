@@ -1,4 +1,4 @@
-import { LEVEL_WITH_EXPIRY } from "../../../raft/level.ts";
+import { CLUSTER_VERSION_WITH_EXPIRY } from "../../../raft/cluster-version.ts";
 import type { LogIndex, NodeId } from "../../../raft/types.ts";
 import type { CommandBytes, UnappliedCommand } from "../../../storage/admission.ts";
 import type { Payload } from "../../../storage/entry.ts";
@@ -44,12 +44,12 @@ export class StorePolicy extends CustomPolicy {
 
   protected override admit(
     command: Payload,
-    level: number,
+    clusterVersion: number,
     awaitedBy: NodeId | undefined,
     now: number,
   ): Appended {
     if (command.origin !== null && this.#store.admission.mayNeedCheck(command.schema, command.bytes)) {
-      const reason = this.#check(command, level, now);
+      const reason = this.#check(command, clusterVersion, now);
       if (reason !== null) return { outcome: "refused", reason };
     }
     const isLogAhead = command.time - this.context.lastWallTime > MAX_LEAD_MS;
@@ -57,11 +57,11 @@ export class StorePolicy extends CustomPolicy {
   }
 
   /** Returns why a client's command is refused. Otherwise appends the deletions of the expired keys that it would see. */
-  #check(command: Payload, level: number, now: number): string | null {
+  #check(command: Payload, clusterVersion: number, now: number): string | null {
     const { admission, expiries } = this.#store;
     const unapplied = () => this.#unapplied();
     const reason = admission.refusalOf(command, unapplied);
-    if (reason !== null || level < LEVEL_WITH_EXPIRY) return reason;
+    if (reason !== null || clusterVersion < CLUSTER_VERSION_WITH_EXPIRY) return reason;
     const index = this.deleteExpired(() => expiries.observedBy(command, unapplied), now);
     return typeof index === "string" ? index : null;
   }

@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { createHandler } from "../../../../shared/http/handler.ts";
 import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
-import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_TRIMMING } from "../../../../shared/raft/cluster-version.ts";
 import { changesOf } from "../../../../shared/store/key-space/store-changes.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import { batchesOf } from "../../store/lists/support.ts";
@@ -20,7 +20,7 @@ const NOTHING = { Rows: [], Deleted: [] };
 
 /** Opens a node of the cluster `c`, with the keys `p/a`, `p/b` and `q`. */
 async function opened(open: OpenFace, solo = new SoloNode({}, 1000), options: HandlerOptions = {}) {
-  const bench = solo.bench.atLevel(LEVEL_WITH_TRIMMING);
+  const bench = solo.bench.atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
   bench.operations([put("p/a", "1"), put("p/b", "2"), put("q", "3")]);
   const kv = await Kv.open(open, solo, options);
   onTestFinished(() => kv.close());

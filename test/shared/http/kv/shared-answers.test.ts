@@ -4,7 +4,7 @@ import { listen } from "../../../../ec2-node/http/server.ts";
 import { UnreadAnswers } from "../../../../ec2-node/http/unread-answers.ts";
 import { createHandler } from "../../../../shared/http/handler.ts";
 import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
-import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_TRIMMING } from "../../../../shared/raft/cluster-version.ts";
 import { batchesOf, countReads, hashedIds } from "../../store/lists/support.ts";
 import { del, put } from "../../store/support.ts";
 import type { Row } from "./support.ts";
@@ -13,7 +13,7 @@ import { SoloNode } from "./support.ts";
 /** Creates a node with `count` keys under `p/`, written in pseudo-random order. */
 function nodeWith(count: number, valueBytes: number, options: HandlerOptions = {}, perBatch = 500) {
   const solo = new SoloNode({}, 1000);
-  const bench = solo.bench.atLevel(LEVEL_WITH_TRIMMING);
+  const bench = solo.bench.atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
   const keys = hashedIds(count).map((id) => `p/${id}`);
   const value = new Uint8Array(valueBytes);
   for (const batch of batchesOf(keys, perBatch)) bench.operations(batch.map((key) => put(key, value)));

@@ -1,7 +1,7 @@
 import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
 import type { NodeApi } from "../../../../shared/node/api.ts";
 import { BlockingReads } from "../../../../shared/node/requests/blocking-reads.ts";
-import { AUTOMATIC_LEVEL } from "../../../../shared/raft/level.ts";
+import { AUTOMATIC_CLUSTER_VERSION } from "../../../../shared/raft/cluster-version.ts";
 import { describeCommand } from "../../../../shared/store/commands/formats.ts";
 import { Bench } from "../../store/support.ts";
 import type { Asked, Face, OpenFace, Reply } from "../support.ts";
@@ -19,7 +19,7 @@ export interface Row {
 
 /** A node without a cluster: applies commands at once, in a store of its own. The test advances its time. */
 export class SoloNode {
-  readonly bench = new Bench().atLevel(AUTOMATIC_LEVEL);
+  readonly bench = new Bench().atClusterVersion(AUTOMATIC_CLUSTER_VERSION);
   readonly api: NodeApi & { readonly asked: Asked[] };
   readonly waits: BlockingReads;
   /** The descriptions of the executed commands. */

@@ -26,7 +26,7 @@ test("the puts of a rolled-back batch do not reduce the freed bytes of an earlie
 });
 
 test("a key deleted by prefix counts towards the freed bytes, even if a rolled-back batch touched the key first", () => {
-  const bench = new Bench({ deletedKeys: 1 }).atLevel(2);
+  const bench = new Bench({ deletedKeys: 1 }).atClusterVersion(2);
   bench.operations([put("dir/a", "1"), put("dir/b", LARGE)]);
   bench.operations([del("dir/", { recurse: true })]);
   expect(bench.operations([put("dir/b", "2"), MISMATCH], true)).toMatchObject({ ok: false });

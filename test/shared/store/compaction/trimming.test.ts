@@ -1,6 +1,9 @@
 import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
-import { LEVEL_WITH_LOCKS, LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import {
+  CLUSTER_VERSION_WITH_LOCKS,
+  CLUSTER_VERSION_WITH_TRIMMING,
+} from "../../../../shared/raft/cluster-version.ts";
 import { Bench, del, put, text } from "../support.ts";
 
 const BYTES = "SELECT total(length(body)) AS bytes FROM entries";
@@ -12,7 +15,7 @@ function compact(bench: Bench): void {
 }
 
 function benchWithBatch(level: number): Bench {
-  const bench = new Bench().atLevel(level);
+  const bench = new Bench().atClusterVersion(level);
   bench.operations([
     put("large", "v".repeat(100_000)),
     put("a", "1"),
@@ -25,7 +28,7 @@ function benchWithBatch(level: number): Bench {
 }
 
 test("compaction shrinks a batch's log entry to its live values, and again after more of them are deleted", () => {
-  const bench = benchWithBatch(LEVEL_WITH_TRIMMING);
+  const bench = benchWithBatch(CLUSTER_VERSION_WITH_TRIMMING);
   expect(bytesOf(bench)).toBeLessThan(2100);
   bench.operations([del("b")]);
   compact(bench);
@@ -38,7 +41,7 @@ test("compaction shrinks a batch's log entry to its live values, and again after
 });
 
 test("compaction does not shrink a log entry while a member of an older release may still need it", () => {
-  expect(bytesOf(benchWithBatch(LEVEL_WITH_LOCKS))).toBeGreaterThan(100_000);
+  expect(bytesOf(benchWithBatch(CLUSTER_VERSION_WITH_LOCKS))).toBeGreaterThan(100_000);
 });
 
 test.for([
@@ -48,7 +51,7 @@ test.for([
   "trimming $batches batches of 999 live values reads the key table $scans times",
   { tags: "long" },
   ({ batches, scans }) => {
-    const bench = new Bench().atLevel(LEVEL_WITH_TRIMMING);
+    const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
     for (let batch = 0; batch < batches; batch++) {
       const small = Array.from({ length: 999 }, (_, at) => put(`${batch}/${at}`, String(at)));
       bench.operations([put("large", "v".repeat(500_000)), ...small]);
@@ -74,7 +77,7 @@ test.for([
 
 /** A store with `count` small values, in entries that are mostly obsolete. */
 function benchWithSparseEntries(count: number): Bench {
-  const bench = new Bench().atLevel(LEVEL_WITH_TRIMMING);
+  const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
   for (let first = 0; first < count; first += 999) {
     const length = Math.min(999, count - first);
     const small = Array.from({ length }, (_, at) => put(String(100_000 + first + at), String(at)));
@@ -133,8 +136,8 @@ test("trimming log entries loses no value under random writes, flushes and crash
   const steps = fc.array(step, { minLength: 40, maxLength: 120 });
   const property = fc.property(steps, fc.constantFrom(1, 4, 1000), (all, dirtyKeys) => {
     const bench = new Bench({ dirtyKeys, keysPerFlush: 2, deletedKeys: 1, trimmedBytes: 0 });
-    bench.atLevel(LEVEL_WITH_TRIMMING);
-    const whole = new Bench().atLevel(LEVEL_WITH_TRIMMING);
+    bench.atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
+    const whole = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
     let readList = () => {};
     for (const one of all) {
       if (one === "compact") bench.compact();

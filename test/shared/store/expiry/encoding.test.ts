@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { LEVEL_WITH_EXPIRY } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_EXPIRY } from "../../../../shared/raft/cluster-version.ts";
 import { TEXT_SCHEMA } from "../../../../shared/storage/entry.ts";
 import type { Expiry } from "../../../../shared/store/commands/operation-rules.ts";
 import type { Operation } from "../../../../shared/store/commands/operations.ts";
@@ -11,7 +11,7 @@ import { expiring, expiryBench, hookOf, START } from "./support.ts";
 const encode = (...operations: Operation[]) => encodeOperations({ atomic: false, operations });
 const levelOf = (bytes: Uint8Array) => new Bench().store.levelOf(OPERATIONS_SCHEMA, bytes);
 
-test("the bytes of an expiring put are fixed, and a plain put has the bytes and the level of earlier releases", () => {
+test("the bytes of an expiring put are fixed, and a plain put has the bytes and the cluster version of earlier releases", () => {
   expect([...encode(expiring("a", { inMs: 1000 }))]).toEqual([0x20, 1, 0x41, 1, 97, 0, 1, 118, 0xe8, 7]);
   expect([...encode(expiring("a", { atMs: 2 ** 42 }, { cas: 5 }))]).toEqual([
     ...[0x20, 1, 0x91, 1, 97, 5, 0, 1, 118],
@@ -33,7 +33,7 @@ test("a batch with durations, moments, wide flags and other operations is decode
     { atMs: START },
   ]);
   expect(encode(...operations)).toEqual(bytes);
-  expect(levelOf(bytes)).toBe(LEVEL_WITH_EXPIRY);
+  expect(levelOf(bytes)).toBe(CLUSTER_VERSION_WITH_EXPIRY);
 });
 
 test.for<unknown>([
@@ -75,17 +75,17 @@ test.for([
   ["a missing duration", [0x20, 1, 0x41, 1, 97, 0, 0]],
   ["a key that is not UTF-8", [0x20, 1, 0x41, 1, 0xff, 0, 0, 0xe8, 7]],
   ["a text", [...utf8("some text")]],
-] as const)("bytes with %s are refused, and do not raise the level", ([, numbers]) => {
+] as const)("bytes with %s are refused, and do not raise the cluster version", ([, numbers]) => {
   const bytes = Uint8Array.from(numbers);
   const bench = expiryBench();
-  expect(levelOf(bytes)).toBeLessThan(LEVEL_WITH_EXPIRY);
+  expect(levelOf(bytes)).toBeLessThan(CLUSTER_VERSION_WITH_EXPIRY);
   expect(hookOf(bench).firstIn(commandEntry(1, OPERATIONS_SCHEMA, bytes))).toBeNull();
   expect(bench.execute({ schema: OPERATIONS_SCHEMA, bytes })).toMatchObject({ status: 400 });
   expect(bench.store.list("")).toEqual([]);
 });
 
-test("below level 8 the whole batch is refused", () => {
-  const bench = new Bench().atLevel(6);
+test("below cluster version 8 the whole batch is refused", () => {
+  const bench = new Bench().atClusterVersion(6);
   expect(bench.operations([put("a", "1"), expiring("b", { inMs: 1000 })])).toMatchObject({ status: 400 });
   expect(bench.store.list("")).toEqual([]);
 });

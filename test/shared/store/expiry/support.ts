@@ -1,5 +1,5 @@
 import { expiriesOf } from "../../../../shared/node/state-machine/kind.ts";
-import { LEVEL_WITH_EXPIRY } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_EXPIRY } from "../../../../shared/raft/cluster-version.ts";
 import type { Expiries } from "../../../../shared/storage/expiries.ts";
 import type { Expiry } from "../../../../shared/store/commands/operation-rules.ts";
 import type { PutOperation } from "../../../../shared/store/commands/operations.ts";
@@ -10,7 +10,7 @@ import { Bench, put } from "../support.ts";
 export const START = 1_800_000_000_000;
 
 export function expiryBench(limits?: Partial<KeySpaceLimits>): Bench {
-  const bench = new Bench(limits).atLevel(LEVEL_WITH_EXPIRY);
+  const bench = new Bench(limits).atClusterVersion(CLUSTER_VERSION_WITH_EXPIRY);
   bench.time = START;
   return bench;
 }

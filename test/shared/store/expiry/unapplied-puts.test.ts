@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { expiriesOf } from "../../../../shared/node/state-machine/kind.ts";
-import { LEVEL_WITH_EXPIRY } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_EXPIRY } from "../../../../shared/raft/cluster-version.ts";
 import type { Operation } from "../../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { Bench, put } from "../support.ts";
@@ -20,7 +20,7 @@ test.for<[string, "gone" | "kept", Operation[][]]>([
   ["an update and a plain put", "kept", [[expiring(NOW, { cas: 1 })], [put("k", "v")]]],
   ["an update and a plain put in one batch", "kept", [[expiring(NOW, { cas: 1 }), put("k", "v")]]],
 ])("if an expiry follows %s that the leader has not applied, the key is %s", ([, outcome, batches]) => {
-  const bench = new Bench().atLevel(LEVEL_WITH_EXPIRY);
+  const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_EXPIRY);
   bench.operations([expiring(NOW)]);
   const unapplied = batches.map((operations) =>
     bench.append(OPERATIONS_SCHEMA, encodeOperations({ atomic: true, operations })),

@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_TRIMMING } from "../../../../shared/raft/cluster-version.ts";
 import { Bench, del, put } from "../support.ts";
 import { batchesOf, countReads } from "./support.ts";
 
@@ -12,7 +12,7 @@ function namesIn({ store }: Bench, prefix: string, separator: string): string[] 
 }
 
 function filled(keys: readonly string[]): Bench {
-  const bench = new Bench().atLevel(LEVEL_WITH_TRIMMING);
+  const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
   for (const batch of batchesOf(keys, 4000)) bench.operations(batch.map((key) => put(key, "")));
   bench.flush();
   return bench;
@@ -68,7 +68,7 @@ test("a keys-only list shows the keys as of the time it was opened, whichever ke
   const limits = fc.record({ dirtyKeys: fc.constantFrom(1, 100), deletedKeys: fc.constantFrom(1, 1000) });
   await fc.assert(
     fc.property(actions, actions, word(0, 1), word(0, 2), limits, (before, after, prefix, separator, few) => {
-      const bench = new Bench(few).atLevel(LEVEL_WITH_TRIMMING);
+      const bench = new Bench(few).atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
       const present = new Set<string>();
       const act = ([type, key]: readonly [string, string]) => {
         if (type === "flush") bench.flush();

@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_TRIMMING } from "../../../../shared/raft/cluster-version.ts";
 import type { StoredKey } from "../../../../shared/store/keys/stored-key.ts";
 import type { PageRequest, PageRows } from "../../../../shared/store/lists/list-page.ts";
 import { Bench, del, put, text } from "../support.ts";
@@ -57,7 +57,7 @@ test("a page equals the model's, wherever the changes are, and whatever happens 
     quiescedRecords: fc.constant(0),
   });
   const property = fc.property(limits, fc.array(step, { minLength: 20, maxLength: 40 }), (given, steps) => {
-    const bench = new Bench(given).atLevel(LEVEL_WITH_TRIMMING);
+    const bench = new Bench(given).atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
     const model = new Map<string, string>();
     const checks: (() => void)[] = [];
     for (const [at, one] of steps.entries()) {
@@ -91,7 +91,7 @@ test.for([false, true])(
   "a small page reads few rows, also past deleted keys; reverse: %s",
   { tags: "long" },
   (isReverse) => {
-    const bench = new Bench().atLevel(LEVEL_WITH_TRIMMING);
+    const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
     const keys = ["a/", "k/", "z/"].flatMap((folder) => hashedIds(4000).map((id) => folder + id));
     for (const batch of batchesOf(keys, 4000)) bench.operations(batch.map((key) => put(key, "v")));
     bench.flush();
@@ -103,7 +103,7 @@ test.for([false, true])(
 );
 
 test("pages of dirty keys that the cache has sorted by UTF-16 are in byte order", () => {
-  const bench = new Bench().atLevel(LEVEL_WITH_TRIMMING);
+  const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
   const keys = ["a", "b", "b😀", "b\uffff", "c", "😀", "\uffff"].flatMap((head) =>
     [1, 2, 3].map((at) => head + at),
   );
@@ -118,7 +118,7 @@ test("pages of dirty keys that the cache has sorted by UTF-16 are in byte order"
 });
 
 test.for([false, true])("a small page copies few unwritten keys; reverse: %s", (isReverse) => {
-  const bench = new Bench().atLevel(LEVEL_WITH_TRIMMING);
+  const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
   bench.operations(Array.from({ length: 4000 }, (_, at) => put(name(at), "v")));
   const before = bench.store.readBytes();
   expect(pageOf(open(bench, "k/", { isReverse })).rows[0]).toEqual([name(isReverse ? 3999 : 0), "v"]);

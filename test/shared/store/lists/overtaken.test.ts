@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_TRIMMING } from "../../../../shared/raft/cluster-version.ts";
 import type { TransactionStep } from "../../../../shared/store/commands/transaction.ts";
 import type { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import { Bench, put } from "../support.ts";
@@ -27,7 +27,7 @@ test.for(READERS)(
   "an overtaken $name does not stop the node, although its values were trimmed from a cached entry",
   { tags: "long" },
   ({ steps, open }) => {
-    const bench = new Bench().atLevel(LEVEL_WITH_TRIMMING);
+    const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
     const { store } = bench;
     const failures: unknown[] = [];
     store.open(bench.storage, 0, (error) => failures.push(error));

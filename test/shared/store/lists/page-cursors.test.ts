@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_TRIMMING } from "../../../../shared/raft/cluster-version.ts";
 import { PageCursors } from "../../../../shared/store/lists/page-cursors.ts";
 import { Bench, del, put, text } from "../support.ts";
 import { batchesOf, countReads, hashedIds } from "./support.ts";
@@ -11,7 +11,7 @@ const VALUES = KEYS.toSorted().map(valueFor);
 
 function imported(readAheadBytes = 8 << 20, toValue = valueFor): Bench {
   const limits = { dirtyKeys: 1, keysPerFlush: 1e6, cachedBytes: 64 << 10, readAheadBytes };
-  const bench = new Bench(limits).atLevel(LEVEL_WITH_TRIMMING);
+  const bench = new Bench(limits).atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
   for (const batch of batchesOf(KEYS, 100)) bench.operations(batch.map((key) => put(key, toValue(key))));
   bench.flush();
   return bench;

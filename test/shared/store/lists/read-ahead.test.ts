@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_TRIMMING } from "../../../../shared/raft/cluster-version.ts";
 import type { StoredKey } from "../../../../shared/store/keys/stored-key.ts";
 import type { KeySpaceLimits } from "../../../../shared/store/memory/key-cache.ts";
 import { step, transaction } from "../locks/commands.ts";
@@ -17,7 +17,7 @@ function imported(
   length: number,
   limits: Partial<KeySpaceLimits> = {},
 ) {
-  const bench = new Bench({ ...LIMITS, ...limits }).atLevel(LEVEL_WITH_TRIMMING);
+  const bench = new Bench({ ...LIMITS, ...limits }).atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
   for (const batch of batchesOf(keys, perBatch))
     bench.operations(batch.map((key) => put(key, valueFor(key, length))));
   bench.flush();

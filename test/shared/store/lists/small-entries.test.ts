@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { READ_BYTES_PER_STEP } from "../../../../shared/http/pacer.ts";
-import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_TRIMMING } from "../../../../shared/raft/cluster-version.ts";
 import { Bench, put, text } from "../support.ts";
 import { countReads, hashedIds } from "./support.ts";
 
@@ -10,7 +10,7 @@ const EXPECTED = KEYS.toSorted().map((key) => [key, valueFor(key)]);
 
 /** Returns a store in which each key was written by an entry of its own, and no value is cached. */
 function afterSinglePuts(cachedBytes: number, padding = "", paddedEvery = 2): Bench {
-  const bench = new Bench({ cachedBytes }).atLevel(LEVEL_WITH_TRIMMING);
+  const bench = new Bench({ cachedBytes }).atClusterVersion(CLUSTER_VERSION_WITH_TRIMMING);
   for (const [at, key] of KEYS.entries())
     bench.operations([
       put(`k/${key}`, valueFor(key)),

@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { LEVEL_WITH_LOCKS } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_LOCKS } from "../../../../shared/raft/cluster-version.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import { LOCKS } from "../../../../shared/store/locks/lock-table.ts";
@@ -27,7 +27,7 @@ const NEW_COMMANDS = [
 
 /** Returns a store in which session ONE has locked the key `k`, whose value is `v`. */
 function withLock(): Bench {
-  const bench = new Bench().atLevel(LEVEL_WITH_LOCKS);
+  const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_LOCKS);
   bench.execute(create(ONE));
   bench.execute(acquire("k", ONE));
   bench.flush();
@@ -35,7 +35,7 @@ function withLock(): Bench {
 }
 
 test("session and transaction commands change nothing if the cluster version is too low for them", () => {
-  const bench = new Bench().atLevel(LEVEL_WITH_LOCKS - 1);
+  const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_LOCKS - 1);
   for (const command of NEW_COMMANDS)
     expect(JSON.stringify(bench.execute(command))).toContain("unknown-schema");
   expect([bench.store.lastChange, bench.store.lastSessionChange]).toEqual([0, 0]);
@@ -124,7 +124,9 @@ test("a session can lock at most 1024 keys, not counting deleted keys", { tags: 
 });
 
 test("a transaction's `get-tree` scans many deleted keys only once, incrementally, before the transaction is applied", () => {
-  const bench = new Bench({ dirtyKeys: 2000, keysPerFlush: 2000 }).atLevel(LEVEL_WITH_LOCKS);
+  const bench = new Bench({ dirtyKeys: 2000, keysPerFlush: 2000 }).atClusterVersion(
+    CLUSTER_VERSION_WITH_LOCKS,
+  );
   const keys = keysUnder("t/", 2000);
   bench.operations(keys.map((key) => put(key, "v")));
   bench.flush();
@@ -170,7 +172,7 @@ test("a session's subscribers are woken when it ends, and when the store is reop
 });
 
 test("the store holds at most 32,768 sessions and locks", { tags: "long" }, () => {
-  const { store } = new Bench().atLevel(LEVEL_WITH_LOCKS);
+  const { store } = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_LOCKS);
   let index = 0;
   const apply = (command: (typeof NEW_COMMANDS)[number]) =>
     store.apply({

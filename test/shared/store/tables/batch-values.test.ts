@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from "vitest";
-import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_TRIMMING } from "../../../../shared/raft/cluster-version.ts";
 import { crc32c } from "../../../../shared/storage/crc32c.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../../../shared/store/commands/transaction.ts";
 import { BatchIndex } from "../../../../shared/store/tables/batch-index.ts";
@@ -39,7 +39,9 @@ describe.each([
   ["transactions", transact],
 ])("in a store of %s that exceeds the cache", (_, write) => {
   function filled(value = valueFor, batchCacheBytes = 1 << 20): Bench {
-    const bench = new Bench({ cachedBytes: 0, batchCacheBytes }).atLevel(LEVEL_WITH_TRIMMING);
+    const bench = new Bench({ cachedBytes: 0, batchCacheBytes }).atClusterVersion(
+      CLUSTER_VERSION_WITH_TRIMMING,
+    );
     for (let batch = 0; batch < BATCHES; batch++)
       write(
         bench,

@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { LEVEL_WITH_LOCKS } from "../../../../shared/raft/level.ts";
+import { CLUSTER_VERSION_WITH_LOCKS } from "../../../../shared/raft/cluster-version.ts";
 import { sumOfValue } from "../../../../shared/store/memory/key-record.ts";
 import { acquire, create, ONE, step, transaction } from "../locks/commands.ts";
 import { Bench, del, put, text, utf8 } from "../support.ts";
@@ -13,7 +13,7 @@ const setAll = (value: string, flags = 0) => transaction(...KEYS.map((key) => se
 
 /** Returns a store in which each key was written by a separate log entry, and no value is cached. */
 function afterSinglePuts(value: string): Bench {
-  const bench = new Bench().atLevel(LEVEL_WITH_LOCKS);
+  const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_LOCKS);
   for (const key of KEYS) bench.operations([put(key, value)]);
   bench.flush();
   return bench;
@@ -90,7 +90,7 @@ test("several transactions on cached keys are applied without yielding to the ev
 });
 
 test("recreating a key that was deleted while locked removes it from its session's keys", () => {
-  const bench = new Bench().atLevel(LEVEL_WITH_LOCKS);
+  const bench = new Bench().atClusterVersion(CLUSTER_VERSION_WITH_LOCKS);
   for (const command of [create(ONE), acquire("k", ONE)]) bench.execute(command);
   bench.operations([del("k")]);
   expect([...bench.store.takenKeys()]).toEqual([null]);

@@ -26,7 +26,7 @@ const BREAK_OFF_MS = 60;
 const TIMEOUT_MS = 10_000;
 /** How far the times of two entries may disagree with the target's clock. */
 const CLOCK_SLACK_MS = 60_000;
-const LEVEL_WITH_EXPIRY = 8;
+const CLUSTER_VERSION_WITH_EXPIRY = 8;
 
 /** One fuzzer run. It sends requests in sequence, with blocking reads in the background, and checks the state after each. */
 export class Session {
@@ -90,7 +90,7 @@ export class Session {
       if (isTimeout(expectation, reply, isHead)) await this.#reconcile(expectation, reply, node, before);
       else this.#check(expectation, reply, request, node, before);
       await this.#readEntryTime(node);
-      // A follower judges its peers by the old level until it has the new one.
+      // A follower judges its peers by the old cluster version until it has the new one.
       if (this.#sample.level > before.level) this.#sample = await converged(this.#target);
     } catch (error) {
       throw error instanceof Finding
@@ -175,10 +175,10 @@ export class Session {
     demandEqual(this.#sample.still, before.still, "nothing has changed");
   }
 
-  /** The index of a write's entry. The first expiring put follows the entry that raises the level. */
+  /** The index of a write's entry. The first expiring put follows the entry that raises the cluster version. */
   #indexFor({ operations }: Write, before: ClusterSample): number {
     const expires = operations.some((one) => one.type === "put" && one.expiry !== undefined);
-    return before.lastIndex + (expires && before.level < LEVEL_WITH_EXPIRY ? 2 : 1);
+    return before.lastIndex + (expires && before.level < CLUSTER_VERSION_WITH_EXPIRY ? 2 : 1);
   }
 
   /** Learns the newest entry's time from one key's moment. All other moments of that entry must then agree with it. */

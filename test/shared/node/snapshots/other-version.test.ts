@@ -6,7 +6,7 @@ import { compaction } from "../../../support/virtual/short-logs.ts";
 import { Waiting } from "../../../support/virtual/waiting.ts";
 import { isCaughtUp, World } from "../../../support/virtual/world.ts";
 
-/** Tests snapshots between a store with keys that expire (level 8) and an object (level 7). */
+/** Tests snapshots between a store with keys that expire (cluster version 8) and an object (cluster version 7). */
 
 const counter = defineObject({
   initial: () => ({ count: 0 }),
@@ -35,7 +35,7 @@ test.each([
       await machine.start();
     }
     await world.until(() => world.machines.every((one) => one.knowsAll && isCaughtUp(world, one)));
-    // The member's log ends before the level rises, so only the snapshot could tell it of the level.
+    // The member's log ends before the cluster version rises, so only the snapshot could tell it of the cluster version.
     const [away] = world.followers as [Machine];
     world.isolate(away);
     await world.answer(right.write(world.leader));

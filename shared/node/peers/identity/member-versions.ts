@@ -1,4 +1,9 @@
-import { AUTOMATIC_LEVEL, FIRST_LEVEL, knowsLevel, supportsLevel } from "../../../raft/level.ts";
+import {
+  AUTOMATIC_CLUSTER_VERSION,
+  FIRST_CLUSTER_VERSION,
+  knowsClusterVersion,
+  supportsClusterVersion,
+} from "../../../raft/cluster-version.ts";
 import { members } from "../../../raft/quorum.ts";
 import type { Configuration, NodeId } from "../../../raft/types.ts";
 import { RELEASE } from "../../../release.ts";
@@ -15,19 +20,19 @@ interface OwnVersions {
   readonly id: NodeId;
   /** The version of this node's state machine. Default: 1. */
   readonly stateMachineVersion?: number;
-  /** The highest cluster version that this node's state machine supports. Default: AUTOMATIC_LEVEL. */
-  readonly knownLevel?: number;
+  /** The highest cluster version that this node's state machine supports. Default: AUTOMATIC_CLUSTER_VERSION. */
+  readonly knownClusterVersion?: number;
   /** See `NodeOptions`. */
-  readonly keepsFirstLevel?: (() => boolean) | undefined;
+  readonly keepsFirstClusterVersion?: (() => boolean) | undefined;
 }
 
 /**
- * Tracks what each member last reported to support: the cluster version (raft/level.ts) and the state machine version. The
- * log holds the values in force. The cluster's level rises once all members are known to support a higher one. The
+ * Tracks what each member last reported to support: the cluster version (raft/cluster-version.ts) and the state machine
+ * version. The log holds the values in force. The cluster version rises once all members are known to support a higher one. The
  * cluster's version rises only when a command also needs it, so that a program can be rolled back until a new command is
  * used.
  */
-export class MemberLevels {
+export class MemberVersions {
   readonly #self: OwnVersions;
   readonly #reports: PeerReports;
   #configuration: Configuration | null = null;
@@ -44,17 +49,17 @@ export class MemberLevels {
     this.#configuration = configuration;
   }
 
-  /** The cluster's current level: the log format that all members support, according to the log. */
+  /** The current cluster version: the log format that all members support, according to the log. */
   get inForce(): number {
-    return this.#configuration?.level ?? FIRST_LEVEL;
+    return this.#configuration?.level ?? FIRST_CLUSTER_VERSION;
   }
 
   get #versionInForce(): number {
     return this.#configuration?.stateMachineVersion ?? 1;
   }
 
-  get #ownLevel(): number {
-    return this.#self.knownLevel ?? AUTOMATIC_LEVEL;
+  get #ownClusterVersion(): number {
+    return this.#self.knownClusterVersion ?? AUTOMATIC_CLUSTER_VERSION;
   }
 
   get #ownVersion(): number {
@@ -66,10 +71,10 @@ export class MemberLevels {
     return id === this.#self.id ? RELEASE : (this.#reports.get(id)?.release ?? null);
   }
 
-  #supports(id: NodeId, level: number): boolean {
+  #supports(id: NodeId, clusterVersion: number): boolean {
     return id === this.#self.id
-      ? knowsLevel(this.#ownLevel, level)
-      : supportsLevel(this.#reports.get(id), level);
+      ? knowsClusterVersion(this.#ownClusterVersion, clusterVersion)
+      : supportsClusterVersion(this.#reports.get(id), clusterVersion);
   }
 
   /**
@@ -78,34 +83,37 @@ export class MemberLevels {
    */
   next(now = 0): { readonly level: number; readonly knownBy: readonly NodeId[] }[] {
     const { inForce } = this;
-    if (inForce >= AUTOMATIC_LEVEL && this.#requests.level.size === 0) return [];
-    if (this.#self.keepsFirstLevel?.()) return [];
-    // A store must not raise an object's data to its own level.
-    if (!knowsLevel(this.#ownLevel, inForce)) return [];
-    return [AUTOMATIC_LEVEL, ...this.#requested("level", now)]
-      .filter((level) => level > inForce)
+    if (inForce >= AUTOMATIC_CLUSTER_VERSION && this.#requests.level.size === 0) return [];
+    if (this.#self.keepsFirstClusterVersion?.()) return [];
+    // A store must not raise an object's data to its own cluster version.
+    if (!knowsClusterVersion(this.#ownClusterVersion, inForce)) return [];
+    return [AUTOMATIC_CLUSTER_VERSION, ...this.#requested("level", now)]
+      .filter((clusterVersion) => clusterVersion > inForce)
       .sort((a, b) => b - a)
-      .map((level) => ({ level, knownBy: this.#membersWhere((id) => this.#supports(id, level)) }));
+      .map((clusterVersion) => ({
+        level: clusterVersion,
+        knownBy: this.#membersWhere((id) => this.#supports(id, clusterVersion)),
+      }));
   }
 
   /**
-   * Whether the cluster version is above `level`, or its state machine version is above `stateMachineVersion`,
+   * Whether the cluster version is above `clusterVersion`, or its state machine version is above `stateMachineVersion`,
    * according to the log.
    */
-  isAbove(level: number, stateMachineVersion: number): boolean {
-    return this.inForce > level || this.#versionInForce > stateMachineVersion;
+  isAbove(clusterVersion: number, stateMachineVersion: number): boolean {
+    return this.inForce > clusterVersion || this.#versionInForce > stateMachineVersion;
   }
 
-  /** Whether all members have reported that they support `level`. */
-  allSupport(level: number): boolean {
-    return this.#membersWhere((id) => !this.#supports(id, level)).length === 0;
+  /** Whether all members have reported that they support `clusterVersion`. */
+  allSupport(clusterVersion: number): boolean {
+    return this.#membersWhere((id) => !this.#supports(id, clusterVersion)).length === 0;
   }
 
-  /** Names the members that keep the cluster below `level`, for an error message. Null if this node knows of none. */
-  whyBelow(level: number, leader: NodeId | null): string | null {
-    const older = this.membersWithout(level);
+  /** Names the members that keep the cluster below `clusterVersion`, for an error message. Null if this node knows of none. */
+  whyBelow(clusterVersion: number, leader: NodeId | null): string | null {
+    const older = this.membersWithout(clusterVersion);
     const others = this.#membersWhere((id) => id !== this.#self.id && id !== leader);
-    const silent = others.filter((id) => !this.#supports(id, level) && !older.includes(id));
+    const silent = others.filter((id) => !this.#supports(id, clusterVersion) && !older.includes(id));
     const causes = [
       ...older.map((id) => `member ${id} last ran an older release or program`),
       ...silent.map((id) => `member ${id} has not reported its release to node ${this.#self.id}`),
@@ -116,19 +124,20 @@ export class MemberLevels {
     return `leader ${leader} may be waiting for member ${others.join(" or ")}`;
   }
 
-  /** Returns the members that have reported that they do not support `level`. Empty once the cluster has reached it. */
-  membersWithout(level: number): NodeId[] {
-    if (this.inForce >= level) return [];
+  /** Returns the members that have reported that they do not support `clusterVersion`. Empty once the cluster has reached it. */
+  membersWithout(clusterVersion: number): NodeId[] {
+    if (this.inForce >= clusterVersion) return [];
     const hasReported = (id: NodeId) => id === this.#self.id || this.#reports.get(id)?.level !== undefined;
-    return this.#membersWhere((id) => hasReported(id) && !this.#supports(id, level));
+    return this.#membersWhere((id) => hasReported(id) && !this.#supports(id, clusterVersion));
   }
 
   /**
-   * Forgets the reported cluster versions of the members that do not support `level`. A member may have been upgraded while
-   * the cluster was quiesced, and its next message reports its level again.
+   * Forgets the reported cluster versions of the members that do not support `clusterVersion`. A member may have been upgraded while
+   * the cluster was quiesced, and its next message reports its cluster version again.
    */
-  forgetWithout(level: number): void {
-    for (const report of this.#reports.values()) if (!supportsLevel(report, level)) report.level = undefined;
+  forgetWithout(clusterVersion: number): void {
+    for (const report of this.#reports.values())
+      if (!supportsClusterVersion(report, clusterVersion)) report.level = undefined;
   }
 
   /**
@@ -137,7 +146,7 @@ export class MemberLevels {
    * version.
    */
   nextStateMachineVersions(now: number): { readonly version: number; readonly knownBy: readonly NodeId[] }[] {
-    if (this.#ownVersion <= this.#versionInForce || this.inForce === FIRST_LEVEL) return [];
+    if (this.#ownVersion <= this.#versionInForce || this.inForce === FIRST_CLUSTER_VERSION) return [];
     return this.#requested("stateMachineVersion", now)
       .filter((version) => version > this.#versionInForce && version <= this.#ownVersion)
       .sort((a, b) => b - a)
@@ -148,10 +157,17 @@ export class MemberLevels {
     return id === this.#self.id ? this.#ownVersion : (this.#reports.get(id)?.stateMachineVersion ?? 1);
   }
 
-  /** Records that a command on some member waits for a level or version. Values that this node does not support are ignored. */
+  /**
+   * Records that a command on some member waits for a cluster version or a state machine version. Values that this node does not support are
+   * ignored.
+   */
   request({ level, stateMachineVersion: version }: Requirement, now: number): void {
     const until = now + REQUEST_LIFETIME_MS;
-    if (level !== undefined && level > AUTOMATIC_LEVEL && knowsLevel(this.#ownLevel, level))
+    if (
+      level !== undefined &&
+      level > AUTOMATIC_CLUSTER_VERSION &&
+      knowsClusterVersion(this.#ownClusterVersion, level)
+    )
       this.#requests.level.set(level, until);
     if (version !== undefined && version <= this.#ownVersion)
       this.#requests.stateMachineVersion.set(version, until);

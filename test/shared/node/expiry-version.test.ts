@@ -10,7 +10,10 @@ import { introduceAs } from "../../support/virtual/older-release.ts";
 import { Waiting } from "../../support/virtual/waiting.ts";
 import { cluster, RARE_HEARTBEATS, World } from "../../support/virtual/world.ts";
 
-/** Tests when a cluster rises to the level of expiring keys, and that stores and objects refuse each other's level. */
+/**
+ * Tests when a cluster rises to the cluster version of expiring keys, and that stores and objects refuse each other's cluster
+ * version.
+ */
 
 const REFUSED = { code: "older-members", status: 409, details: { outcome: "none" } };
 /** What a program without expiring keys, such as a wrapper around the store, reports. */
@@ -56,7 +59,7 @@ async function started(world: World): Promise<World> {
 
 const levels = ({ machines }: World) => machines.filter(({ isUp }) => isUp).map(({ raft }) => raft.level);
 
-test("a store stays at level 6 until the first expiring put, which may come from a follower", async () => {
+test("a store stays at cluster version 6 until the first expiring put, which may come from a follower", async () => {
   const world = await cluster();
   await world.answer(put(world.leader, "plain"));
   await world.run(5000);
@@ -103,7 +106,7 @@ test.each([
   ["older", "B"],
   ["unknown", "B"],
 ])(
-  "a silent member that is %s holds the level back for ten minutes; a put at %s then succeeds",
+  "a silent member that is %s holds the cluster version back for ten minutes; a put at %s then succeeds",
   { tags: "long" },
   async (kind, id) => {
     const world = new World(["A", "B", "C"], { timings: RARE_HEARTBEATS });
@@ -171,7 +174,10 @@ test("the refusal names an older member, also at a follower that takes it for a 
   await expect(refusalAt("B")).rejects.toThrow("(leader A may be waiting for member C)");
 });
 
-/** Raises the level while a follower gets no entries. Its election timeout is long, so it keeps its leader for a while. */
+/**
+ * Raises the cluster version while a follower gets no entries. Its election timeout is long, so it keeps its leader for a
+ * while.
+ */
 async function withFollowerBehind(timings = RARE_HEARTBEATS): Promise<{ world: World; late: Machine }> {
   const world = await cluster(["A", "B", "C"], { timings });
   await world.run(1000);
@@ -239,7 +245,7 @@ test.each([500, 1001])(
   },
 );
 
-test("a member that wraps the store keeps the cluster at level 6, and names the reason", async () => {
+test("a member that wraps the store keeps the cluster at version 6, and names the reason", async () => {
   const world = new World(["A", "B", "C"]);
   world.machine("C").program = wrapper;
   await started(world);
@@ -279,17 +285,20 @@ test("a subclass that ignores deletions gets a warning, and does not have its lo
   ]);
 });
 
-test.each(["A", "C"])("with a store at %s beside two objects, neither kind raises the level", async (id) => {
-  const world = new World(["A", "B", "C"]);
-  for (const machine of world.machines) if (machine.id !== id) machine.program = () => counter.create();
-  await started(world);
-  await expect(world.answer(add(world.machine("B")))).rejects.toMatchObject(REFUSED);
-  await expect(world.answer(put(world.machine(id), "code", { inMs: HOUR }))).rejects.toMatchObject(REFUSED);
-  await world.run(3000);
-  expect(levels(world)).toEqual([6, 6, 6]);
-});
+test.each(["A", "C"])(
+  "with a store at %s beside two objects, neither kind raises the cluster version",
+  async (id) => {
+    const world = new World(["A", "B", "C"]);
+    for (const machine of world.machines) if (machine.id !== id) machine.program = () => counter.create();
+    await started(world);
+    await expect(world.answer(add(world.machine("B")))).rejects.toMatchObject(REFUSED);
+    await expect(world.answer(put(world.machine(id), "code", { inMs: HOUR }))).rejects.toMatchObject(REFUSED);
+    await world.run(3000);
+    expect(levels(world)).toEqual([6, 6, 6]);
+  },
+);
 
-test("a store of a later release, which knows a higher level, also counts as knowing level 8", async () => {
+test("a store of a later release, which knows a higher cluster version, also counts as knowing cluster version 8", async () => {
   const world = new World(["A", "B", "C"]);
   introduceAs(world, "C", { extraLevel: 9 });
   await started(world);
@@ -297,7 +306,7 @@ test("a store of a later release, which knows a higher level, also counts as kno
   await world.until(() => holders(world, "code") === "ABC");
 });
 
-test("a store tells its peers level 6, because earlier releases would take 8 to include an object's level", async () => {
+test("a store tells its peers cluster version 6, because earlier releases would take 8 to include an object's cluster version", async () => {
   const world = await cluster();
   const told = new Set<unknown>();
   world.fate = ({ body }) => {
