@@ -112,7 +112,7 @@ class LinkConnection {
   readonly #target: Socket;
   readonly #awaited: ((reply: HttpMessage | null) => void)[] = [];
   readonly #requests: HttpReader | undefined;
-  readonly #replies = new HttpReader("RESPONSE", (reply) => this.#awaited.shift()?.(reply));
+  readonly #replies = new HttpReader((reply) => this.#awaited.shift()?.(reply));
   readonly #ended = Promise.withResolvers<void>();
   #isFinishing = false;
   #awaitsData = false;
@@ -120,7 +120,7 @@ class LinkConnection {
   constructor(caller: Socket, target: Socket, { recordRpc: onRpc }: LinkEvents) {
     this.#caller = caller;
     this.#target = target;
-    this.#requests = onRpc && new HttpReader("REQUEST", (request) => this.#awaited.push(onRpc(request)));
+    this.#requests = onRpc && new HttpReader((request) => this.#awaited.push(onRpc(request)));
     // Add the parsers before the pipes, so that a message is recorded before its receiver can act on it.
     if (this.#requests !== undefined) {
       caller.on("data", (chunk: Buffer) => this.#requests?.push(chunk));

@@ -1,5 +1,3 @@
-import { HTTPParser } from "http-parser-js";
-
 export interface HttpMessage {
   /** The request line or the status line. */
   readonly line: string;
@@ -7,53 +5,83 @@ export interface HttpMessage {
 }
 
 const MAX_MESSAGE_BYTES = 1 << 20;
+const FIRST_LINE = /^([A-Z]+ \S+ HTTP\/1\.[01]|HTTP\/1\.[01] [2-5]\d\d.*)$/;
 
-/** Parses the HTTP/1 messages in one direction of a proxied connection. */
+/**
+ * Parses the HTTP/1 messages in one direction of a proxied connection. `http-parser-js` would save 26 lines, but it drops the
+ * chunked body of a request that offers an upgrade, as Java's client does, and does not say whether a message has begun.
+ */
 export class HttpReader {
   /** Set when the bytes turn out to be another protocol or an endless stream. Parsing then stops. */
   hasGivenUp = false;
-  readonly #parser: InstanceType<typeof HTTPParser>;
-  #hasBegun = false;
-  /** The bytes received since the last complete message. */
-  #pendingBytes = 0;
+  readonly #onMessage: (message: HttpMessage) => void;
+  /** The unparsed bytes, as a Latin-1 string. */
+  #bytes = "";
 
-  constructor(type: "REQUEST" | "RESPONSE", onMessage: (message: HttpMessage) => void) {
-    let line = "";
-    const body: Buffer[] = [];
-    this.#parser = new HTTPParser(type);
-    this.#parser[HTTPParser.kOnHeadersComplete] = (head) => {
-      const version = `HTTP/${head.versionMajor}.${head.versionMinor}`;
-      line =
-        type === "REQUEST"
-          ? `${HTTPParser.methods[head.method]} ${head.url} ${version}`
-          : `${version} ${head.statusCode} ${head.statusMessage}`;
-      // An interim response answers no request, and another protocol may follow it.
-      if (type === "RESPONSE" && head.statusCode < 200) this.hasGivenUp = true;
-    };
-    this.#parser[HTTPParser.kOnBody] = (chunk, at, length) => body.push(chunk.subarray(at, at + length));
-    this.#parser[HTTPParser.kOnMessageComplete] = () => {
-      this.#pendingBytes = 0;
-      if (!this.hasGivenUp) onMessage({ line, body: Buffer.concat(body.splice(0)).toString() });
-    };
+  constructor(onMessage: (message: HttpMessage) => void) {
+    this.#onMessage = onMessage;
   }
 
   get isInMessage(): boolean {
-    return this.#pendingBytes > 0;
+    return this.#bytes !== "";
   }
 
   push(chunk: Buffer): void {
-    // The parser would wait for a line break, which a binary protocol may never send.
-    if (!this.#hasBegun && !/^([A-Z]{3}|[A-Z]*$)/.test(chunk.toString("latin1", 0, 3)))
-      this.hasGivenUp = true;
-    this.#hasBegun = true;
     if (this.hasGivenUp) return;
-    this.#pendingBytes += chunk.length;
-    if (this.#parser.execute(chunk) instanceof Error || this.#pendingBytes > MAX_MESSAGE_BYTES)
-      this.hasGivenUp = true;
+    this.#bytes += chunk.toString("latin1");
+    while (this.#take(false));
+    if (this.#bytes.length > MAX_MESSAGE_BYTES || !/^([A-Z]{3}|[A-Z]*$)/.test(this.#bytes)) this.#giveUp();
   }
 
   /** Call this when the connection closes. It completes a response that has no Content-Length. */
   end(): void {
-    this.#parser.finish();
+    this.#take(true);
+  }
+
+  #giveUp(): false {
+    this.hasGivenUp = true;
+    this.#bytes = "";
+    return false;
+  }
+
+  #take(hasEnded: boolean): boolean {
+    const headEnd = this.#bytes.indexOf("\r\n\r\n");
+    if (headEnd < 0) return false;
+    const head = this.#bytes.slice(0, headEnd);
+    const line = head.split("\r\n", 1)[0]!;
+    if (!FIRST_LINE.test(line)) return this.#giveUp();
+    const rest = this.#bytes.slice(headEnd + 4);
+    const body = /^transfer-encoding: *chunked/im.test(head) ? chunked(rest) : plain(head, rest, hasEnded);
+    if (body === null) return false;
+    this.#bytes = rest.slice(body.size);
+    this.#onMessage({ line, body: Buffer.from(body.bytes, "latin1").toString() });
+    return true;
+  }
+}
+
+interface FramedBody {
+  readonly bytes: string;
+  /** The size, including the framing. */
+  readonly size: number;
+}
+
+/** Returns a body that is not chunked, or null if it is incomplete. */
+function plain(head: string, rest: string, hasEnded: boolean): FramedBody | null {
+  const length = /^content-length: *(\d+)/im.exec(head)?.[1];
+  const endsWithConnection = length === undefined && /^HTTP\S+ (?!204|304)/.test(head);
+  if (endsWithConnection) return hasEnded ? { bytes: rest, size: rest.length } : null;
+  const size = Number(length ?? 0);
+  return rest.length < size ? null : { bytes: rest.slice(0, size), size };
+}
+
+function chunked(rest: string): FramedBody | null {
+  let bytes = "";
+  for (let at = 0; ;) {
+    const start = rest.indexOf("\r\n", at) + 2;
+    const length = Number.parseInt(rest.slice(at, start), 16);
+    if (start < 2 || !(length >= 0) || rest.length < start + length + 2) return null;
+    bytes += rest.slice(start, start + length);
+    at = start + length + 2;
+    if (length === 0) return { bytes, size: at };
   }
 }

@@ -22,17 +22,26 @@ describe("parsing HTTP messages", () => {
 
   test.each([1, 7, STREAM.length])("HTTP messages are parsed from chunks of %i bytes", (size) => {
     const bodies: string[] = [];
-    const reader = new HttpReader("RESPONSE", ({ body }) => bodies.push(body));
+    const reader = new HttpReader(({ body }) => bodies.push(body));
     for (let at = 0; at < STREAM.length; at += size) reader.push(STREAM.subarray(at, at + size));
     expect(bodies).toEqual(["→", "abc", ""]);
     reader.end();
     expect(bodies.at(-1)).toBe("until the end");
   });
 
+  test("a chunked request that offers HTTP/2 keeps its body, and the start of the next request is noticed", () => {
+    const bodies: string[] = [];
+    const reader = new HttpReader(({ body }) => bodies.push(body));
+    const head =
+      "POST /vote HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: h2c\r\nTransfer-Encoding: chunked\r\n\r\n";
+    reader.push(Buffer.from(`${head}2\r\n{}\r\n0\r\n\r\nPOST /vo`));
+    expect([bodies, reader.isInMessage]).toEqual([["{}"], true]);
+  });
+
   test.each(['{"type":"vote"}\n', "\0\0\0\x05hello", "HTTP/1.1 101 Switching\r\n\r\n"])(
     "the lab's HTTP parser stops parsing at the non-HTTP input %j",
     (bytes) => {
-      const reader = new HttpReader("RESPONSE", () => expect.unreachable());
+      const reader = new HttpReader(() => expect.unreachable());
       reader.push(Buffer.from(bytes));
       expect(reader.hasGivenUp).toBe(true);
     },
