@@ -1,4 +1,6 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
+import { STALLED_MS } from "../../../ec2-node/http/uploads.ts";
 import { startNodeIn } from "../../cli/in-process.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -79,8 +81,9 @@ test("a body that is half buffered when the node fills up is not read as request
   const body = livez.repeat(BODY.length / livez.length).padEnd(BODY.length, "x");
   const client = connect();
   client.send(livez, head(), body.slice(0, 500_000));
+  await client.receive(/HTTP\/1\.1 200/);
+  await sleep(STALLED_MS + 500);
   await fill();
   client.send(body.slice(500_000), head(), body, livez.replace("\r\n\r\n", "\r\nconnection: close\r\n\r\n"));
-  // The first put keeps its room and times out, unless the filling takes so long that it counts as stalled.
-  expect((await client.end()).match(/(?<=HTTP\/1\.1 )\d+/g)?.join()).toMatch(/^200,(503|429),429,200$/);
+  expect((await client.end()).match(/(?<=HTTP\/1\.1 )\d+/g)).toEqual(["200", "429", "429", "200"]);
 });
