@@ -29,6 +29,11 @@ export class FirstIndex {
   readonly #askIfBlank: AskIfBlank;
   #chosen: LogIndex | undefined;
   #asking: Promise<void> | undefined;
+  /**
+   * The highest proposal that this member has seconded. A peer's vote from before its upgrade can be lower than that. This
+   * need not be stored, because a new instance asks for the votes again.
+   */
+  #seconded: LogIndex = 1;
 
   constructor(storage: PlatformStorage, askPeers: AskPeers, askIfBlank: AskIfBlank) {
     this.#storage = storage;
@@ -55,11 +60,18 @@ export class FirstIndex {
     });
   }
 
-  /** Handles a peer's proposal. Returns this member's own if that is higher. Otherwise returns null, and the member must start now. */
+  /**
+   * Handles a peer's proposal. Returns this member's own if that is higher and still open. Otherwise returns null, and the member
+   * must start now.
+   */
   accept(proposed: LogIndex): LogIndex | null {
+    if (this.#chosen !== undefined) return null;
     const own = this.#proposal ?? proposed;
-    if (own > proposed) return own;
-    this.#chosen ??= own;
+    if (own > proposed) {
+      this.#seconded = Math.max(this.#seconded, proposed);
+      return own;
+    }
+    this.#chosen = own;
     return null;
   }
 
@@ -85,7 +97,7 @@ export class FirstIndex {
         return one && other ? Math.max(one, other) : undefined;
       },
     );
-    this.#chosen ??= chosen;
+    if (chosen !== undefined) this.#chosen ??= Math.max(chosen, this.#seconded);
     if (this.#chosen !== undefined) return;
     const message =
       "an import has begun to create this group, and a member must respond before that can go on";

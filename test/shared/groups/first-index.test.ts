@@ -1,6 +1,9 @@
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
+import type { MemberAnswer } from "../../../shared/groups/member-rpc.ts";
+import { FirstIndex } from "../../../worker/groups/first-index.ts";
+import type { PlatformStorage } from "../../../worker/platform/platform-types.ts";
 import { MINUTE, openBackedUpGroups } from "../../support/virtual/backed-up-groups.ts";
 import { pause } from "../../support/virtual/platform.ts";
 import { releasesMissing, unpackRelease } from "../../system/compat/support/release.ts";
@@ -105,6 +108,33 @@ test(
       }
       expect(platform.logs.filter((line) => /Invariant|contradict|diverge/i.test(line))).toEqual([]);
     }),
+);
+
+test.for(["before", "after"])(
+  "a member starts no lower than it has voted, if a peer that was blank on 0.12 proposes %s the other peer responds",
+  async (when) => {
+    const kv = new Map<string, unknown>();
+    const storage = {
+      kv: { get: (key: string) => kv.get(key), put: (key: string, value: unknown) => kv.set(key, value) },
+      sql: { exec() {} },
+      transactionSync: (write: () => void) => write(),
+    } as unknown as PlatformStorage;
+    const ofOldRelease = { error: { code: "unknown-command" } } as MemberAnswer;
+    const slow = Promise.withResolvers<MemberAnswer>();
+    const member = new FirstIndex(
+      storage,
+      () => [Promise.resolve(ofOldRelease), slow.promise],
+      () => [Promise.resolve(true), Promise.resolve(true)],
+    );
+    member.propose(100);
+    const settled = member.settle();
+    if (when === "before") expect(member.accept(50)).toBe(100);
+    slow.resolve(ofOldRelease);
+    await settled;
+    // Null makes the member start, and respond with its first index.
+    if (when === "after") expect(member.accept(50)).toBe(null);
+    expect(member.value).toBe(when === "before" ? 50 : 1);
+  },
 );
 
 test.skipIf(releasesMissing !== null).for([
