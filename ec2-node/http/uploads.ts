@@ -3,7 +3,7 @@ import { CLIENT_BODY_LIMIT_BYTES, LARGE_BODY_BYTES } from "../../shared/http/lim
 import { DEFAULT_MAX_WAITING_BYTES } from "../../shared/node/defaults.ts";
 
 /** After this much silence, a large upload is dropped if another one needs its room. */
-export const STALLED_MS = 3_000;
+const STALLED_MS = 3_000;
 /** Small bodies always have this much room. */
 const RESERVED_SMALL_BYTES = 16 << 20;
 const MAX_PEER_BYTES = 64 << 20;

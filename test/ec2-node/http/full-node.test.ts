@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
-import { STALLED_MS } from "../../../ec2-node/http/uploads.ts";
 import { startNodeIn } from "../../cli/in-process.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -82,7 +81,8 @@ test("a body that is half buffered when the node fills up is not read as request
   const client = connect();
   client.send(livez, head(), body.slice(0, 500_000));
   await client.receive(/HTTP\/1\.1 200/);
-  await sleep(STALLED_MS + 500);
+  // An upload counts as stalled after 3 s.
+  await sleep(3_500);
   await fill();
   client.send(body.slice(500_000), head(), body, livez.replace("\r\n\r\n", "\r\nconnection: close\r\n\r\n"));
   expect((await client.end()).match(/(?<=HTTP\/1\.1 )\d+/g)).toEqual(["200", "429", "429", "200"]);
