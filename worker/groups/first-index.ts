@@ -1,17 +1,11 @@
-import { SILENCE_MS } from "../../shared/groups/defaults.ts";
 import type { HandleRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
-import { isUnknownRequest } from "../../shared/groups/member-rpc.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import type { LogIndex } from "../../shared/raft/types.ts";
 import { reserveTables } from "../../shared/storage/schema.ts";
 import type { PlatformStorage } from "../platform/platform-types.ts";
-import { withTimeout } from "../platform/with-timeout.ts";
 
 /** Sends a request to both peers. A promise resolves with null if its peer does not respond. */
 export type AskPeers = (request: HandleRequest) => Promise<MemberAnswer | null>[];
-
-/** Asks the same peers, in the same order, whether they have no tables. */
-type AskIfBlank = () => Promise<boolean | null>[];
 
 const PROPOSAL_KEY = "first-index";
 
@@ -26,19 +20,12 @@ const PROPOSAL_KEY = "first-index";
 export class FirstIndex {
   readonly #storage: PlatformStorage;
   readonly #askPeers: AskPeers;
-  readonly #askIfBlank: AskIfBlank;
   #chosen: LogIndex | undefined;
   #asking: Promise<void> | undefined;
-  /**
-   * The highest proposal that this member has seconded. A peer's vote from before its upgrade can be lower than that. This
-   * need not be stored, because a new instance asks for the votes again.
-   */
-  #seconded: LogIndex = 1;
 
-  constructor(storage: PlatformStorage, askPeers: AskPeers, askIfBlank: AskIfBlank) {
+  constructor(storage: PlatformStorage, askPeers: AskPeers) {
     this.#storage = storage;
     this.#askPeers = askPeers;
-    this.#askIfBlank = askIfBlank;
   }
 
   /** Valid once `settle` is done. */
@@ -60,18 +47,11 @@ export class FirstIndex {
     });
   }
 
-  /**
-   * Handles a peer's proposal. Returns this member's own if that is higher and still open. Otherwise returns null, and the member
-   * must start now.
-   */
+  /** Handles a peer's proposal. Returns this member's own if that is higher. Otherwise returns null, and the member must start now. */
   accept(proposed: LogIndex): LogIndex | null {
-    if (this.#chosen !== undefined) return null;
     const own = this.#proposal ?? proposed;
-    if (own > proposed) {
-      this.#seconded = Math.max(this.#seconded, proposed);
-      return own;
-    }
-    this.#chosen = own;
+    if (own > proposed) return own;
+    this.#chosen ??= own;
     return null;
   }
 
@@ -86,9 +66,7 @@ export class FirstIndex {
   }
 
   async #ask(own: LogIndex): Promise<void> {
-    const votes = this.#askPeers({ proposeFirstIndex: own }).map(async (asked, peer) =>
-      this.#voteIn(await asked, peer),
-    );
+    const votes = this.#askPeers({ proposeFirstIndex: own }).map(async (asked) => voteIn(await asked));
     const seconded = votes.map(async (vote) => ((await vote) ?? 0) >= own || Promise.reject());
     const chosen = await Promise.any(seconded).then(
       () => own,
@@ -97,18 +75,18 @@ export class FirstIndex {
         return one && other ? Math.max(one, other) : undefined;
       },
     );
-    if (chosen !== undefined) this.#chosen ??= Math.max(chosen, this.#seconded);
+    this.#chosen ??= chosen;
     if (this.#chosen !== undefined) return;
     const message =
       "an import has begun to create this group, and a member must respond before that can go on";
     throw httpError(503, "no-leader", message, { outcome: "none" });
   }
+}
 
-  async #voteIn(answer: MemberAnswer | null, peer: number): Promise<LogIndex | null> {
-    if (answer === null) return null;
-    if (!isUnknownRequest(answer)) return answer.error === undefined ? (answer.value as LogIndex) : null;
-    // Release 0.12 starts at 1. But a member that has tables may have started higher before a rollback.
-    const areBlank = this.#askIfBlank().map((asked) => withTimeout(SILENCE_MS, asked).catch(() => null));
-    return (await areBlank[peer]) === true ? 1 : null;
-  }
+/**
+ * A peer on 0.12 responds with an error, and has no vote. It stores none, so after its upgrade it could accept a late copy of a
+ * proposal that its sender has given up.
+ */
+function voteIn(answer: MemberAnswer | null): LogIndex | null {
+  return answer !== null && answer.error === undefined ? (answer.value as LogIndex) : null;
 }

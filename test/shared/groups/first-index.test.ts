@@ -110,32 +110,21 @@ test(
     }),
 );
 
-test.for(["before", "after"])(
-  "a member starts no lower than it has voted, if a peer that was blank on 0.12 proposes %s the other peer responds",
-  async (when) => {
-    const kv = new Map<string, unknown>();
-    const storage = {
-      kv: { get: (key: string) => kv.get(key), put: (key: string, value: unknown) => kv.set(key, value) },
-      sql: { exec() {} },
-      transactionSync: (write: () => void) => write(),
-    } as unknown as PlatformStorage;
-    const ofOldRelease = { error: { code: "unknown-command" } } as MemberAnswer;
-    const slow = Promise.withResolvers<MemberAnswer>();
-    const member = new FirstIndex(
-      storage,
-      () => [Promise.resolve(ofOldRelease), slow.promise],
-      () => [Promise.resolve(true), Promise.resolve(true)],
-    );
-    member.propose(100);
-    const settled = member.settle();
-    if (when === "before") expect(member.accept(50)).toBe(100);
-    slow.resolve(ofOldRelease);
-    await settled;
-    // Null makes the member start, and respond with its first index.
-    if (when === "after") expect(member.accept(50)).toBe(null);
-    expect(member.value).toBe(when === "before" ? 50 : 1);
-  },
-);
+test("a member does not give up its proposal for peers on 0.12, which may accept it after their upgrade", async () => {
+  const kv = new Map<string, unknown>();
+  const storage = {
+    kv: { get: (key: string) => kv.get(key), put: (key: string, value: unknown) => kv.set(key, value) },
+    sql: { exec() {} },
+    transactionSync: (write: () => void) => write(),
+  } as unknown as PlatformStorage;
+  let answer = { error: { code: "unknown-command" } } as MemberAnswer;
+  const member = new FirstIndex(storage, () => [Promise.resolve(answer), Promise.resolve(answer)]);
+  member.propose(100);
+  await expect(member.settle()).rejects.toMatchObject({ code: "no-leader" });
+  answer = { value: 1 };
+  await member.settle();
+  expect(member.value).toBe(1);
+});
 
 test.skipIf(releasesMissing !== null).for([
   ["request", 2, "ABC"],
