@@ -66,7 +66,7 @@ function readCidr(text: string): string {
   return canonical;
 }
 
-/** Returns the network address of `address`/`bits`. `ipaddr.js` would add 25 kB to the package in place of this and NOT_PUBLIC. */
+/** Returns the network address of `address`/`bits`. `ipaddr.js` would add 25 kB to the package instead of this and NOT_PUBLIC. */
 function firstOf(address: string, bits: number): string {
   const number = address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
   const first = number - (number % 2 ** (32 - bits));

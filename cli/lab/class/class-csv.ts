@@ -47,7 +47,7 @@ function asText(name: string): string {
   return FORMULA.test(name) || (NUMBER_OR_DATE.test(name) && !WHOLE_NUMBER.test(name)) ? `'${name}` : name;
 }
 
-/** `csv-stringify` would add 18 kB to the package in place of this line, and its `escape_formulas` misses names such as `007`. */
+/** `csv-stringify` would add 18 kB to the package instead of this line, and its `escape_formulas` misses names such as `007`. */
 function field(text: string): string {
   return /[",;\t\r\n]|^ | $/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
