@@ -40,7 +40,8 @@ export class MetricsReader {
   /** The caller supplies `isHealthy`, because `health` reads the log, which a snapshot may have replaced. */
   read(isHealthy: boolean): readonly Metric[] {
     const { applier, log, reporter, slowDisk, view } = this.#context;
-    const { commands, reads, blockingReads } = this.#clients;
+    const { commands, writeQueue, reads, blockingReads } = this.#clients;
+    const writes = commands.count + (writeQueue?.size ?? 0);
     const { counters } = reporter;
     return [
       gauge("term", "Current term.", view.term),
@@ -52,7 +53,7 @@ export class MetricsReader {
       gauge("durable_index", "Raft index up to which the log is durable on this node.", view.durableIndex),
       gauge("commit_index", "Raft index up to which entries are known to be committed.", view.commitIndex),
       gauge("applied_index", "Raft index up to which entries are applied.", applier.applied),
-      gauge("waiting_commands", "Pending client commands on this node.", commands.count),
+      gauge("waiting_commands", "Pending client commands on this node.", writes),
       gauge("waiting_reads", "Pending linearizable reads on this node.", reads.count),
       gauge("waiting_for_change", "Clients waiting for a change on this node.", blockingReads.count),
       gauge("boot", "Number of times a node has started with this data directory.", log.boot),

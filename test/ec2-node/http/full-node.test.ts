@@ -3,6 +3,7 @@ import { expect } from "vitest";
 import { startNodeIn } from "../../cli/in-process.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
+import { POLLING } from "../../support/until.ts";
 import { RawClient } from "./raw-client.ts";
 
 const BODY = "x".repeat(1_000_000);
@@ -18,14 +19,17 @@ async function loneNode(sandbox: Sandbox) {
     sandbox.atEnd(() => client.socket.destroy());
     return client;
   };
-  /** Sends more than 64 MiB, and waits for the first refusal. */
-  const fill = () =>
-    Promise.any(
-      Array.from({ length: 68 }, connect).map((client) => {
-        client.send(head().replace("/a", "/a?timeout=60s"), BODY);
-        return client.receive(/HTTP\/1\.1 429/);
-      }),
-    );
+  const pending = async () => {
+    const metrics = await (await fetch(`http://127.0.0.1:${hosted.port}/metrics`)).text();
+    return Number(/^\w*waiting_commands\S* (\d+)$/m.exec(metrics)![1]);
+  };
+  /** Fills 64 MiB with writes. One at a time, because an older upload could take the room of one that is still arriving. */
+  const fill = async () => {
+    for (let count = 1; count <= Math.floor((64 << 20) / BODY.length); count++) {
+      connect().send(head().replace("/a", "/a?timeout=60s"), BODY);
+      await expect.poll(pending, POLLING).toBe(count);
+    }
+  };
   return { fill, connect };
 }
 
