@@ -20,8 +20,10 @@ export type HandleRequest =
   | { readonly hasAlarm: true }
   /** Reads the object's export, which is null if no state is stored. */
   | { readonly exportState: true }
-  /** Creates the group if necessary, with a log that starts at `firstIndex`. Returns the id of a leader that a quorum has just confirmed. */
-  | { readonly findLeader: true; readonly firstIndex?: number }
+  /** Creates the member's tables if necessary. If the group is new, proposes this index for its first entry. */
+  | { readonly createAt: number }
+  /** Creates the group if necessary. Returns the id of a leader that a quorum has just confirmed. */
+  | { readonly findLeader: true }
   /** From a peer that proposes this first index. Returns the receiver's own choice (first-index.ts). */
   | { readonly proposeFirstIndex: number }
   /** From a peer: what it knows about the group's backups. Returns what the receiver knows. */

@@ -21,6 +21,35 @@ function withExport(use: (site: ReturnType<typeof openBackedUpGroups>, text: str
   });
 }
 
+async function loadOldRelease() {
+  const load = (file: string) => import(pathToFileURL(join(unpackRelease("0.12").folder, file)).href);
+  return { ...(await load("exports/main.ts")), ...(await load("exports/worker.ts")) };
+}
+
+/** Like `withExport`. `rollBack` resets all members, and runs those in `ids` on 0.12. The Worker keeps this release. */
+async function withMixedReleases(
+  use: (
+    site: ReturnType<typeof openBackedUpGroups>,
+    text: string,
+    rollBack: (ids: string) => void,
+  ) => Promise<void>,
+) {
+  const old = await loadOldRelease();
+  await withExport((site, text) => {
+    const { platform } = site;
+    const Present = platform.Class;
+    site.deploy(null, old);
+    const Old = platform.Class;
+    return use(site, text, (ids) => {
+      platform.Class = new Proxy(Old, {
+        construct: (_, [state, env]) =>
+          Reflect.construct(ids.includes(state.id.name[0]) ? Old : Present, [state, env]),
+      });
+      platform.reset();
+    });
+  });
+}
+
 test.for(["", "A", "B", "C"])("an import creates a group above its index, with the member '%s' down", (id) =>
   withExport(async ({ platform, groups, room }, text) => {
     platform.stop(id);
@@ -136,8 +165,7 @@ test.skipIf(releasesMissing !== null).for([
   "a rollback to 0.12 at a vote's %s for index %i, of the members %s, loses no write, and the next upgrade heals the group",
   { tags: "long" },
   async ([interrupted, index, rolledBack]) => {
-    const load = (file: string) => import(pathToFileURL(join(unpackRelease("0.12").folder, file)).href);
-    const old = { ...(await load("exports/main.ts")), ...(await load("exports/worker.ts")) };
+    const old = await loadOldRelease();
     await withExport(async ({ platform, groups, deploy }, text) => {
       const stopOnly = (id: string) => {
         platform.down.clear();
@@ -192,4 +220,48 @@ test.skipIf(releasesMissing !== null).for([
       if (interrupted === "response") expect(notes.slice(-2)).toEqual(["without ", "without A"]);
     });
   },
+);
+
+test.skipIf(releasesMissing !== null).for(["A", "B", "C", "AB", "AC", "BC", "ABC"])(
+  "with the members %s on 0.12, an import creates a group above its index, or succeeds after the upgrade",
+  { tags: "long" },
+  (ids) =>
+    withMixedReleases(async ({ groups, room }, text, rollBack) => {
+      rollBack(ids);
+      const [{ status }] = await Promise.allSettled([groups.import("room", text)]);
+      rollBack("");
+      if (status === "rejected") await groups.import("room", text);
+      expect(await room.note("new")).toBeGreaterThan(INDEX);
+      expect(status).toBe(ids.length === 1 ? "fulfilled" : "rejected");
+    }),
+);
+
+test.skipIf(releasesMissing !== null)("members on 0.12 import into an existing group", { tags: "long" }, () =>
+  withMixedReleases(async ({ groups, room }, text, rollBack) => {
+    rollBack("ABC");
+    await room.note("replaced");
+    await groups.import("room", text);
+    expect(await room.notes()).toEqual(["old"]);
+  }),
+);
+
+test.skipIf(releasesMissing !== null)(
+  "an import creates a group above its index if the first proposer is rolled back to 0.12",
+  { tags: "long" },
+  () =>
+    withMixedReleases(async ({ platform, groups, room }, text, rollBack) => {
+      rollBack("");
+      platform.onCall = (_, request) => {
+        if (!Object.hasOwn(Object(request), "proposeFirstIndex")) return;
+        // The request to the other peer is lost too.
+        platform.onCall = () => {
+          platform.onCall = () => undefined;
+          throw new Error("Network connection lost.");
+        };
+        rollBack("A");
+        throw new Error("Network connection lost.");
+      };
+      await groups.import("room", text);
+      expect(await room.note("new")).toBeGreaterThan(INDEX);
+    }),
 );

@@ -3,7 +3,7 @@ import { httpError } from "../../../shared/http/http-error.ts";
 import { optionsProblem } from "../../../shared/util/known-options.ts";
 import { encodeImport, exportObject } from "../export-import.ts";
 import { checkGroupName } from "../group-name.ts";
-import type { HandleTarget } from "../handle.ts";
+import type { GroupTarget } from "../handle.ts";
 import type { BackupBucket, GroupBackup } from "./bucket.ts";
 import { parseKey } from "./bucket.ts";
 import { restoreObject } from "./restore.ts";
@@ -54,7 +54,7 @@ const ZONED_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/;
 
 export function createBackupMethods(
   configured: BackupBucket | undefined,
-  targetOf: (name: string) => HandleTarget,
+  targetOf: (name: string) => GroupTarget,
 ): RaftObjectBackups {
   function bucketFor(method: string): BackupBucket {
     if (configured !== undefined) return configured;

@@ -8,7 +8,7 @@ import { withTimeout } from "../../platform/with-timeout.ts";
 import { RESTORE_ATTEMPTS, RESTORE_PAUSE_MS } from "../defaults.ts";
 import type { EncodedImport } from "../export-import.ts";
 import { askLeader } from "../export-import.ts";
-import type { HandleTarget } from "../handle.ts";
+import type { GroupTarget } from "../handle.ts";
 import type { BackupBucket } from "./bucket.ts";
 
 /**
@@ -18,7 +18,7 @@ import type { BackupBucket } from "./bucket.ts";
  * only makes that unlikely, so it does no harm when the hold expires or the leader changes.
  */
 export async function restoreObject(
-  target: HandleTarget,
+  target: GroupTarget,
   bucket: BackupBucket,
   backup: EncodedImport,
 ): Promise<string | null> {
@@ -33,7 +33,7 @@ export async function restoreObject(
 }
 
 async function restoreOnce(
-  target: HandleTarget,
+  target: GroupTarget,
   bucket: BackupBucket,
   { bytes, firstIndex }: EncodedImport,
 ): Promise<string | null> {
@@ -55,7 +55,7 @@ async function restoreOnce(
 }
 
 async function saveUndoCopy(
-  target: HandleTarget,
+  target: GroupTarget,
   bucket: BackupBucket,
   firstIndex: number,
 ): Promise<{ undo: string | null; index: number }> {
