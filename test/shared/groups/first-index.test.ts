@@ -82,6 +82,16 @@ test("an existing group keeps its indexes, and an export without one starts agai
     );
   }));
 
+test("an import into an existing group succeeds if one member is blank and another is down", () =>
+  withExport(async ({ platform, groups, room }, text) => {
+    platform.stop("A");
+    await room.note("replaced");
+    platform.down.clear();
+    platform.stop("C");
+    await groups.import("room", text);
+    expect(await room.notes()).toEqual(["old"]);
+  }));
+
 test.for(["", "{}", "[object Object]", '{"format":1,"migra'])(
   "importing '%s' by mistake does not create the group at index 1",
   (mistake) =>
@@ -245,10 +255,10 @@ test.skipIf(releasesMissing !== null)("members on 0.12 import into an existing g
   }),
 );
 
-test.skipIf(releasesMissing !== null)(
-  "an import creates a group above its index if the first proposer is rolled back to 0.12",
+test.skipIf(releasesMissing !== null).for(["", "C"])(
+  "an import creates a group above its index if the first proposer is rolled back to 0.12, with the member '%s' down",
   { tags: "long" },
-  () =>
+  (id) =>
     withMixedReleases(async ({ platform, groups, room }, text, rollBack) => {
       rollBack("");
       platform.onCall = (_, request) => {
@@ -259,9 +269,13 @@ test.skipIf(releasesMissing !== null)(
           throw new Error("Network connection lost.");
         };
         rollBack("A");
+        platform.stop(id);
         throw new Error("Network connection lost.");
       };
-      await groups.import("room", text);
+      const returned = pause(10_000).then(() => platform.down.clear());
+      const [{ status }] = await Promise.allSettled([groups.import("room", text), returned]);
+      if (status === "rejected") await groups.import("room", text);
+      if (id === "") expect(status).toBe("fulfilled");
       expect(await room.note("new")).toBeGreaterThan(INDEX);
     }),
 );
