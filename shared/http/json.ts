@@ -6,7 +6,8 @@ import { httpError } from "./http-error.ts";
 /** Decodes a body. Throws `bad-encoding` (400) if `decode` does not recognise the encoding. */
 export function bodyText(bytes: Uint8Array, decode = decodeText): string {
   const text = decode(bytes);
-  if (text !== null) return text;
+  const isOnlyUtf16Mark = text === "" && bytes.length === 2;
+  if (text !== null && !isOnlyUtf16Mark) return text;
   throw httpError(400, "bad-encoding", "the request body is not valid UTF-8");
 }
 

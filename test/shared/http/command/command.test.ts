@@ -113,6 +113,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     ["half a surrogate pair", '{"cmd":"SET x=\\ud800"}', "bad-command"],
     ["an unknown verb", '{"cmd":"FLY x"}', "unknown-verb"],
     ["bytes that are not UTF-8", new Uint8Array([0x7b, 0x22, 0xff, 0x22, 0x7d]), "bad-encoding"],
+    ["only a UTF-16 byte order mark", new Uint8Array([0xff, 0xfe]), "bad-encoding"],
     ["three bytes of a four-byte character", cutCharacter(), "bad-encoding"],
     ["an overlong UTF-8 encoding of a slash", overlong(), "bad-encoding"],
   ] as const)("POST /command rejects %s with 400", async (_what, body, code) => {
