@@ -49,6 +49,9 @@ async function followManual(site: Site, manual: Manual): Promise<void> {
   expect(await site.follow(manual.steps("Grow"))).toMatch(threeVoters);
   await expectSoundUnderAnyLeader(site, "ABC");
 
+  expect(await site.follow(manual.steps("Move leadership"))).toMatch(/\bB\b/);
+  expect((await site.leader()).id).toBe("B");
+
   const restart = manual.script("Rolling restart");
   for (const machine of site.machines) await site.type(restart, machine);
   await site.type(manual.script("Rolling restart"), first);
