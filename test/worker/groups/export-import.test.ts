@@ -45,6 +45,14 @@ describe.concurrent("export and import", () => {
     expect(after).toEqual({ ...before, index: expect.toSatisfy((index) => index > before.index) });
   });
 
+  it("a blank member that is cut off does not start an imported group at index 1", async () => {
+    const { text } = await staged();
+    const stage = new Stage({ machine: timer });
+    await stage.chaos("cut", "A");
+    await stage.groups.import("room", text);
+    expect(await stage.bootstrapped()).toEqual(["B", "C"]);
+  });
+
   it("other machines and arguments are rejected with advice", async () => {
     for (const [{ groups }, advice] of [
       [new Stage(), /kv export/],
