@@ -238,11 +238,14 @@ test.skipIf(releasesMissing !== null).for(["A", "B", "C", "AB", "AC", "BC", "ABC
   (ids) =>
     withMixedReleases(async ({ groups, room }, text, rollBack) => {
       rollBack(ids);
-      const [{ status }] = await Promise.allSettled([groups.import("room", text)]);
+      if (ids.length > 1) {
+        const refusal = { code: "older-members", status: 409, details: { outcome: "none" } };
+        await expect(groups.import("room", text)).rejects.toMatchObject(refusal);
+        rollBack("");
+      }
+      await groups.import("room", text);
       rollBack("");
-      if (status === "rejected") await groups.import("room", text);
       expect(await room.note("new")).toBeGreaterThan(INDEX);
-      expect(status).toBe(ids.length === 1 ? "fulfilled" : "rejected");
     }),
 );
 
