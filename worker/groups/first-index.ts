@@ -1,4 +1,6 @@
+import type { RaftLiteError } from "../../shared/errors.ts";
 import type { HandleRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
+import { isUnknownRequest } from "../../shared/groups/member-rpc.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import type { LogIndex } from "../../shared/raft/types.ts";
 import { reserveTables } from "../../shared/storage/schema.ts";
@@ -66,7 +68,8 @@ export class FirstIndex {
   }
 
   async #ask(own: LogIndex): Promise<void> {
-    const votes = this.#askPeers({ proposeFirstIndex: own }).map(async (asked) => voteIn(await asked));
+    const answers = this.#askPeers({ proposeFirstIndex: own });
+    const votes = answers.map(async (asked) => voteIn(await asked));
     const seconded = votes.map(async (vote) => ((await vote) ?? 0) >= own || Promise.reject());
     const chosen = await Promise.any(seconded).then(
       () => own,
@@ -77,10 +80,18 @@ export class FirstIndex {
     );
     this.#chosen ??= chosen;
     if (this.#chosen !== undefined) return;
+    if ((await Promise.all(answers)).every((answer) => answer !== null && isUnknownRequest(answer)))
+      throw olderMembersError();
     const message =
       "an import has begun to create this group, and a member must respond before that can go on";
     throw httpError(503, "no-leader", message, { outcome: "none" });
   }
+}
+
+export function olderMembersError(): RaftLiteError {
+  const message =
+    "release 0.12 cannot create a group above an export's index: try again after the deployment";
+  return httpError(409, "older-members", message, { outcome: "none" });
 }
 
 /**

@@ -159,7 +159,7 @@ test("a member does not give up its proposal for peers on 0.12, which may accept
   let answer = { error: { code: "unknown-command" } } as MemberAnswer;
   const member = new FirstIndex(storage, () => [Promise.resolve(answer), Promise.resolve(answer)]);
   member.propose(100);
-  await expect(member.settle()).rejects.toMatchObject({ code: "no-leader" });
+  await expect(member.settle()).rejects.toMatchObject({ code: "older-members" });
   answer = { value: 1 };
   await member.settle();
   expect(member.value).toBe(1);
@@ -236,11 +236,14 @@ test.skipIf(releasesMissing !== null).for(["A", "B", "C", "AB", "AC", "BC", "ABC
   "with the members %s on 0.12, an import creates a group above its index, or succeeds after the upgrade",
   { tags: "long" },
   (ids) =>
-    withMixedReleases(async ({ groups, room }, text, rollBack) => {
+    withMixedReleases(async ({ platform, groups, room }, text, rollBack) => {
       rollBack(ids);
       if (ids.length > 1) {
         const refusal = { code: "older-members", status: 409, details: { outcome: "none" } };
+        let calls = 0;
+        platform.onCall = () => void calls++;
         await expect(groups.import("room", text)).rejects.toMatchObject(refusal);
+        expect(calls).toBeLessThan(20);
         rollBack("");
       }
       await groups.import("room", text);
