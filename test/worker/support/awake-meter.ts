@@ -42,8 +42,8 @@ class Life {
       try {
         task();
       } finally {
-        // Release only after the task: most tasks set the next timer, and the instance stays awake in between.
-        release();
+        // Release only after the task and its microtasks: they often set the next timer, and the instance stays awake in between.
+        plain.setTimeout(release, 0);
       }
     }, ms);
     this.#timers.set(timer, release);
