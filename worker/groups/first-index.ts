@@ -20,6 +20,8 @@ const PROPOSAL_KEY = "first-index";
  * the median of the votes. The third may start lower: it cannot win an election, and catches up by a snapshot.
  */
 export class FirstIndex {
+  /** Whether the last vote that failed found both peers on 0.12. */
+  arePeersOlder = false;
   readonly #storage: PlatformStorage;
   readonly #askPeers: AskPeers;
   #chosen: LogIndex | undefined;
@@ -80,8 +82,7 @@ export class FirstIndex {
     );
     this.#chosen ??= chosen;
     if (this.#chosen !== undefined) return;
-    if ((await Promise.all(answers)).every((answer) => answer !== null && isUnknownRequest(answer)))
-      throw olderMembersError();
+    this.arePeersOlder = (await Promise.all(answers)).every((one) => one !== null && isUnknownRequest(one));
     const message =
       "an import has begun to create this group, and a member must respond before that can go on";
     throw httpError(503, "no-leader", message, { outcome: "none" });

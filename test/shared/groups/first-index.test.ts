@@ -159,7 +159,7 @@ test("a member does not give up its proposal for peers on 0.12, which may accept
   let answer = { error: { code: "unknown-command" } } as MemberAnswer;
   const member = new FirstIndex(storage, () => [Promise.resolve(answer), Promise.resolve(answer)]);
   member.propose(100);
-  await expect(member.settle()).rejects.toMatchObject({ code: "older-members" });
+  await expect(member.settle()).rejects.toMatchObject({ code: "no-leader" });
   answer = { value: 1 };
   await member.settle();
   expect(member.value).toBe(1);
