@@ -51,7 +51,7 @@ export function labCommand(): Command {
     )
     .option(
       "--jobs <n>",
-      "with --each: number of labs to run in parallel (default: CPU cores plus one, at most 8)",
+      "with --each: number of labs to run in parallel (default: one per CPU core, at most 8)",
     )
     .option("--command-route <path>", "the program's command route, if the lab does not detect it")
     .option(

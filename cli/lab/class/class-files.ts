@@ -83,7 +83,7 @@ export class ClassFiles {
         makeDirectory(directory);
         writeFileSync(join(directory, "report.html"), unjudgedHtml(row));
       } else {
-        // The doubt may be news to the lab that wrote the report.
+        // The doubt may be news to the lab that wrote the report, or a rerun may have replaced that report.
         if (result.doubt !== null) writeReport(directory, result);
         writeFileSync(join(directory, "result.json"), `${JSON.stringify(result)}\n`);
       }

@@ -16,13 +16,23 @@ export interface ClassOptions {
   readonly directory: string;
   readonly template: string;
   readonly out: string;
-  /** How many labs run at a time. undefined: one more than the machine has cores, because a lab mostly waits. */
+  /** How many labs run at a time. undefined: one per core. More would overload the machine whenever they start nodes. */
   readonly jobs: number | undefined;
   /** The flags that are passed to each lab. */
   readonly flags: readonly string[];
   readonly waitTimeoutMs: number;
   readonly signal: AbortSignal;
   readonly onProgress: (line: string) => void;
+}
+
+/** One lab of one submission. */
+interface Attempt {
+  readonly row: ClassRow;
+  readonly result: LabResult | null;
+  /** Why concurrent labs may be to blame for this result, or null. */
+  readonly rerunReason: string | null;
+  /** Whether it found a fault that the machine cannot have caused, and that a second run might miss. */
+  readonly hasFirmFault: boolean;
 }
 
 const MAX_DEFAULT_JOBS = 8;
@@ -69,50 +79,57 @@ class ClassRun {
   async run(): Promise<ClassResult> {
     const { onProgress, signal } = this.#options;
     const total = this.#submissions.length;
-    const jobs = Math.min(
-      total,
-      this.#options.jobs ?? Math.min(availableParallelism() + 1, MAX_DEFAULT_JOBS),
-    );
+    const jobs = Math.min(total, this.#options.jobs ?? Math.min(availableParallelism(), MAX_DEFAULT_JOBS));
     this.#files.begin(
       this.#submissions.map(({ reportFolder }) => reportFolder),
       this.#result(),
     );
     onProgress(`Judging ${plural(total, "submission")}, ${jobs} at a time.`);
     for (const note of this.#notes) onProgress(note);
-    const doubted: Submission[] = [];
+    const doubted = new Map<Submission, Attempt>();
     const waiting = this.#submissions.values();
     const work = async (): Promise<void> => {
-      for (const submission of waiting) if (await this.#judge(submission, jobs > 1)) doubted.push(submission);
+      for (const submission of waiting) {
+        const attempt = await this.#judge(submission);
+        if (attempt === null) return;
+        if (jobs > 1 && attempt.rerunReason !== null) {
+          onProgress(`${attempt.row.submission}: will be rerun on its own because ${attempt.rerunReason}`);
+          doubted.set(submission, attempt);
+        } else this.#record(submission, attempt);
+      }
     };
     await Promise.all(Array.from({ length: jobs }, work));
-    for (const submission of doubted) await this.#judge(submission, false);
+    for (const [submission, first] of doubted) {
+      const second = await this.#judge(submission);
+      if (first.hasFirmFault && !repeatsFaults(second, first)) this.#record(submission, first);
+      else if (second !== null) this.#record(submission, second);
+    }
     const result = this.#result(signal.aborted ? "The run was interrupted" : undefined);
     this.#files.finish(result);
     return result;
   }
 
-  /**
-   * Judges one submission. Resolves with true if concurrent labs may have caused the result. That result is discarded, and
-   * the lab must run again alone.
-   */
-  async #judge(submission: Submission, hasCompany: boolean): Promise<boolean> {
-    const { signal, onProgress } = this.#options;
-    if (signal.aborted) return false;
+  /** Resolves with null if the run is interrupted before the lab has a result. */
+  async #judge(submission: Submission): Promise<Attempt | null> {
+    const { signal } = this.#options;
+    if (signal.aborted) return null;
     const beganAt = Date.now();
     const { obstacle } = submission;
     const { outcome, mayComeFromLoad } =
       obstacle === null ? await this.#runLab(submission) : { outcome: obstacle, mayComeFromLoad: false };
-    if (signal.aborted && typeof outcome === "string") return false;
+    if (signal.aborted && typeof outcome === "string") return null;
     // A lab that ends at once, or without a result, has not measured the load itself.
     const doubt = mayComeFromLoad && this.#load.wasStarved(beganAt) ? DOUBTS.overloaded : null;
     const result = typeof outcome === "string" ? null : { ...outcome, doubt: outcome.doubt ?? doubt };
     const row =
       result === null ? unjudgedRow(submission, String(outcome), doubt) : judgedRow(submission, result);
-    const reason = hasCompany && obstacle === null && rerunReason(row, outcome, mayComeFromLoad);
-    if (reason) {
-      onProgress(`${row.submission}: will be rerun on its own because ${reason}`);
-      return true;
-    }
+    const lacksPort = row.verdict !== "passed" && PORT_IN_USE.test(JSON.stringify(outcome));
+    const reason = lacksPort ? "a port was in use" : row.doubt && "the machine was overloaded";
+    const hasFirmFault = row.verdict === "failed" && !mayComeFromLoad && !lacksPort;
+    return { row, result, rerunReason: obstacle === null ? reason : null, hasFirmFault };
+  }
+
+  #record(submission: Submission, { row, result }: Attempt): void {
     this.#rows.set(submission, this.#files.addReport(submission.reportFolder, row, result));
     this.#files.update(this.#result());
     const detail = {
@@ -122,8 +139,7 @@ class ClassRun {
     };
     const count = `[${this.#rows.size}/${this.#submissions.length}]`;
     const warning = row.doubt === null ? "" : ` [In doubt: ${row.doubt}]`;
-    onProgress(`${count} ${row.submission}: ${row.verdict}${detail[row.verdict]}${warning}`);
-    return false;
+    this.#options.onProgress(`${count} ${row.submission}: ${row.verdict}${detail[row.verdict]}${warning}`);
   }
 
   #runLab({ name, path, reportFolder }: Submission): Promise<LabChildEnd> {
@@ -163,13 +179,7 @@ class ClassRun {
   }
 }
 
-/** Returns a reason to blame the machine for a result instead of the submission, or null. */
-function rerunReason(
-  { verdict, doubt }: ClassRow,
-  outcome: LabResult | string,
-  mayComeFromLoad: boolean,
-): string | null {
-  if (verdict !== "passed" && PORT_IN_USE.test(JSON.stringify(outcome))) return "a port was in use";
-  // A violation of safety stands even if checks were skipped, because a second run might miss it.
-  return doubt !== null && (verdict !== "failed" || mayComeFromLoad) ? "the machine was overloaded" : null;
+function repeatsFaults(second: Attempt | null, first: Attempt): boolean {
+  const faultsOf = ({ row }: Attempt): Set<string> => new Set([...row.codes, ...row.rules]);
+  return second !== null && faultsOf(second).isSupersetOf(faultsOf(first));
 }

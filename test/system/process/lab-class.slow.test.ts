@@ -22,7 +22,7 @@ function handIn(sandbox: Sandbox, scripts: Record<string, string>): void {
 }
 
 function each(sandbox: Sandbox, ...words: string[]) {
-  const template = `set -- --id {id} --port {port} --peers {addresses}; ${TEMPLATE}`;
+  const template = `dir={dir}; set -- --id {id} --port {port} --peers {addresses}; ${TEMPLATE}`;
   return sandbox.raftLite("lab", ["lab", "--each", "class", "--cmd", template, ...words]);
 }
 
@@ -133,6 +133,30 @@ describe.skipIf(IS_WINDOWS).concurrent("lab --each", () => {
     expect((await running.ended(100_000)).code).toBe(0);
     expect(running.stdout).toMatch(/anna: will be rerun on its own because a port.*\[2\/2\] anna: passed/s);
   });
+
+  test.for([
+    ["uses the rerun if that finds the fault again", "--bug forgets", "second-lab"],
+    ["keeps the first result if the rerun misses the fault", "", "first-lab"],
+  ] as const)(
+    "`lab --each` reruns a failure that skipped checks under load, and %s",
+    { timeout: 240_000 },
+    async ([, laterBug, reported], { sandbox }) => {
+      const firstLab = join(sandbox.directory, "first");
+      // The node exits in scenario 12, which skips its checks. The first time, it also stalls the lab.
+      const script = `[ -e "${firstLab}" ] || echo $PPID > "${firstLab}"
+        if grep -qx $PPID "${firstLab}"; then lab=first bug="--bug forgets"; else lab=second bug="${laterBug}"; fi
+        case $dir in */solo-*)
+          [ $lab = first ] && { sleep 1; kill -STOP $PPID; sleep 1.5; kill -CONT $PPID; }
+          echo "$lab-lab"; exit 1
+        esac`;
+      handIn(sandbox, { anna: `${script}\n${raft("$bug")}`, ben: "kill -9 $PPID" });
+      const running = each(sandbox, "--scenarios", "1,2,restart,12", "--jobs", "2");
+      expect((await running.ended(220_000)).code).toBe(0);
+      expect(running.stdout).toMatch(/anna: will be rerun on its own.*anna: failed \(survives-restart\)/s);
+      for (const file of ["result.json", "report.md"])
+        expect(read(sandbox, `lab-report/anna/${file}`)).toContain(reported);
+    },
+  );
 
   test.for(["SIGINT", "SIGKILL"] as const)(
     "after %s, `lab --each` keeps the finished results and leaves no process running",
