@@ -12,7 +12,6 @@ const waiting = new Set<Readable>();
  * uploads at full speed would starve replication and small requests, and cost their clients' locks.
  */
 export function discardBody(body: Readable): void {
-  body.on("error", () => undefined);
   body.on("data", () => {
     if (waiting.size === 0) defer(resumeSome);
     waiting.add(body.pause());

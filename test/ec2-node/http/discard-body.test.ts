@@ -26,7 +26,7 @@ test("refused bodies are read to their end, but only a few chunks in each turn o
 
 test("refused bodies that stall or fail do not hold up another", async () => {
   for (let count = 0; count < 50; count++) {
-    const stalled = new Readable({ read() {} });
+    const stalled = new Readable({ read() {} }).on("error", () => undefined);
     stalled.push("x");
     discardBody(stalled);
     if (count % 2 === 0) stalled.once("data", () => stalled.destroy(new Error("reset")));
