@@ -98,12 +98,12 @@ async function judgeProgram(options: LabOptions, json: boolean | undefined): Pro
   // Imported lazily, so that other commands do not load these modules.
   const { runLab } = await import("../lab/run-lab.ts");
   const { closingLines, reportLine, scenarioLines } = await import("../lab/report/terminal.ts");
-  const { result, mayComeFromLoad } = await runLab(options, (scenario) => {
+  const { result, ...judgment } = await runLab(options, (scenario) => {
     if (!json && scenario.result !== "not run") print(scenarioLines(scenario));
   });
   // Tell the parent process of `lab --each` whether an overloaded machine could explain the result, so that it can rerun
   // this lab alone. The parent removes the field before it stores the result.
-  const printed = isOfClass ? { ...result, mayComeFromLoad } : result;
+  const printed = isOfClass ? { ...result, ...judgment } : result;
   print(json ? [JSON.stringify(printed)] : [...closingLines(result), reportLine(out)]);
   process.exitCode = EXIT_CODES[result.verdict];
 }

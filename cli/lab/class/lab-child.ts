@@ -8,6 +8,7 @@ import { endOf, ProcessTree } from "../../support/process/process-tree.ts";
 import { supervisedEnvironment } from "../../support/process/supervision.ts";
 import type { LabResult } from "../cluster/result.ts";
 import { shortened } from "../evidence/words.ts";
+import type { LoadJudgment } from "../failures/load-doubt.ts";
 import { fitsLoad } from "../failures/load-doubt.ts";
 import { removeScratch } from "../harness/scratch.ts";
 import { HAS_SIGNALS } from "../harness/shell-run.ts";
@@ -21,10 +22,8 @@ export interface LabChildOptions {
   readonly signal: AbortSignal;
 }
 
-export interface LabChildEnd {
+export interface LabChildEnd extends LoadJudgment {
   readonly outcome: LabResult | string;
-  /** An overloaded machine can cause this outcome. */
-  readonly mayComeFromLoad: boolean;
 }
 
 const STOPS_WITHIN_MS = 3000;
@@ -80,8 +79,8 @@ async function runIn(
   // Limit the wait for the output: on Windows, a process that the lab left behind may keep the pipes open.
   const [stdout = "", stderr = ""] = await Promise.race([output, sleep(STOPS_WITHIN_MS, [], { ref: false })]);
   try {
-    const { mayComeFromLoad, ...outcome } = JSON.parse(stdout) as LabResult & { mayComeFromLoad: boolean };
-    return { outcome, mayComeFromLoad };
+    const { mayComeFromLoad, firmFaults, ...outcome } = JSON.parse(stdout) as LabResult & LoadJudgment;
+    return { outcome, mayComeFromLoad, firmFaults };
   } catch {
     const said = /^raft-lite: (.*)|^(.*error\b.*:.*)/im.exec(stderr)?.slice(1).join("");
     return exited(`The lab exited without a result (${how})${said ? `: ${shortened(said, 300)}` : "."}`);

@@ -31,8 +31,8 @@ interface Attempt {
   readonly result: LabResult | null;
   /** Why concurrent labs may be to blame for this result, or null. */
   readonly rerunReason: string | null;
-  /** Whether it found a fault that the machine cannot have caused, and that a second run might miss. */
-  readonly hasFirmFault: boolean;
+  /** The codes and rules of the faults that the machine cannot have caused. A second run might miss them. */
+  readonly firmFaults: readonly string[];
 }
 
 const MAX_DEFAULT_JOBS = 8;
@@ -101,7 +101,7 @@ class ClassRun {
     await Promise.all(Array.from({ length: jobs }, work));
     for (const [submission, first] of doubted) {
       const second = await this.#judge(submission);
-      if (first.hasFirmFault && !repeatsFaults(second, first)) this.#record(submission, first);
+      if (missesFirmFault(second, first)) this.#record(submission, first);
       else if (second !== null) this.#record(submission, second);
     }
     const result = this.#result(signal.aborted ? "The run was interrupted" : undefined);
@@ -115,8 +115,13 @@ class ClassRun {
     if (signal.aborted) return null;
     const beganAt = Date.now();
     const { obstacle } = submission;
-    const { outcome, mayComeFromLoad } =
-      obstacle === null ? await this.#runLab(submission) : { outcome: obstacle, mayComeFromLoad: false };
+    const {
+      outcome,
+      mayComeFromLoad,
+      firmFaults = [],
+    }: LabChildEnd = obstacle === null
+      ? await this.#runLab(submission)
+      : { outcome: obstacle, mayComeFromLoad: false };
     if (signal.aborted && typeof outcome === "string") return null;
     // A lab that ends at once, or without a result, has not measured the load itself.
     const doubt = mayComeFromLoad && this.#load.wasStarved(beganAt) ? DOUBTS.overloaded : null;
@@ -125,8 +130,12 @@ class ClassRun {
       result === null ? unjudgedRow(submission, String(outcome), doubt) : judgedRow(submission, result);
     const lacksPort = row.verdict !== "passed" && PORT_IN_USE.test(JSON.stringify(outcome));
     const reason = lacksPort ? "a port was in use" : row.doubt && "the machine was overloaded";
-    const hasFirmFault = row.verdict === "failed" && !mayComeFromLoad && !lacksPort;
-    return { row, result, rerunReason: obstacle === null ? reason : null, hasFirmFault };
+    return {
+      row,
+      result,
+      rerunReason: obstacle === null ? reason : null,
+      firmFaults: lacksPort ? [] : firmFaults,
+    };
   }
 
   #record(submission: Submission, { row, result }: Attempt): void {
@@ -179,7 +188,7 @@ class ClassRun {
   }
 }
 
-function repeatsFaults(second: Attempt | null, first: Attempt): boolean {
-  const faultsOf = ({ row }: Attempt): Set<string> => new Set([...row.codes, ...row.rules]);
-  return second !== null && faultsOf(second).isSupersetOf(faultsOf(first));
+function missesFirmFault(second: Attempt | null, { firmFaults }: Attempt): boolean {
+  const found = new Set<string>(second && [...second.row.codes, ...second.row.rules]);
+  return firmFaults.some((fault) => !found.has(fault));
 }

@@ -1,6 +1,6 @@
 import type { LabFindings } from "../cluster/findings.ts";
 import { CODING_ERROR } from "../cluster/printed-errors.ts";
-import type { LabResult } from "../cluster/result.ts";
+import type { Failure, LabResult } from "../cluster/result.ts";
 import type { LabSymptom, RuleName } from "../evidence/rules.ts";
 
 /** The values of `doubt`. They have no times, so that equal results give the same class.csv. */
@@ -9,6 +9,14 @@ export const DOUBTS = {
     "The machine was overloaded and may have affected this result. Rerun the lab when it is less busy.",
   skipped: "Checks were skipped while the machine was overloaded. Rerun the lab when it is less busy.",
 } as const;
+
+/** What a lab tells the grading of a class, beside its result. */
+export interface LoadJudgment {
+  /** An overloaded machine can cause this outcome, or a part of it. */
+  readonly mayComeFromLoad: boolean;
+  /** See `firmFaultsOf`. */
+  readonly firmFaults?: readonly string[] | undefined;
+}
 
 /** A correct program can break these rules if it gets too little processor time. */
 export const TIMED_RULES: readonly RuleName[] = [
@@ -32,15 +40,19 @@ export function mayComeFromLoad(
     if (unseen === null) return scenarios.every(({ result }) => result !== "held");
     return fitsLoad(unseen.symptom, unseen.why, unseen.symptom === "silence");
   }
-  return scenarios.some(
-    ({ failure }) =>
-      failure !== null &&
-      fitsLoad(
-        symptoms.get(failure),
-        `${failure.evidence}\n${failure.cause}`,
-        TIMED_RULES.includes(failure.code) || failure.rules?.join() === "term-from-reply",
-      ),
+  return scenarios.some(({ failure }) => failure !== null && failureFitsLoad(failure, symptoms));
+}
+
+/** Returns the codes and rules of the failures that no load can cause. */
+export function firmFaultsOf({ scenarios }: LabResult, { symptoms }: LabFindings): string[] {
+  return scenarios.flatMap(({ failure }) =>
+    failure === null || failureFitsLoad(failure, symptoms) ? [] : [failure.code, ...(failure.rules ?? [])],
   );
+}
+
+function failureFitsLoad(failure: Failure, symptoms: LabFindings["symptoms"]): boolean {
+  const isTimed = TIMED_RULES.includes(failure.code) || failure.rules?.join() === "term-from-reply";
+  return fitsLoad(symptoms.get(failure), `${failure.evidence}\n${failure.cause}`, isTimed);
 }
 
 /**

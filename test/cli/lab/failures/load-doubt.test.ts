@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { LabFindings } from "../../../../cli/lab/cluster/findings.ts";
 import type { Failure, LabResult } from "../../../../cli/lab/cluster/result.ts";
-import { fitsLoad, mayComeFromLoad } from "../../../../cli/lab/failures/load-doubt.ts";
+import { firmFaultsOf, fitsLoad, mayComeFromLoad } from "../../../../cli/lab/failures/load-doubt.ts";
 
 const result = (fields: object): LabResult =>
   ({ notes: [], scenarios: [], ...fields }) as unknown as LabResult;
@@ -61,4 +61,15 @@ test.each([
 
 test("a failure to write the lab report is not attributed to machine load", () => {
   expect(fitsLoad("exit", "(exit code 1): cannot write the report")).toBe(false);
+});
+
+test("a broken rule stays firm beside a failure that load can explain", () => {
+  const failures = [
+    { code: "elects-leader", evidence: "no leader within 12.0 s", cause: null },
+    { code: "breaks-rule", rules: ["counts-sent"], evidence: "A committed too early", cause: null },
+    null,
+  ];
+  const run = result({ verdict: "failed", scenarios: failures.map((failure) => ({ failure })) });
+  expect(mayComeFromLoad(run, new LabFindings())).toBe(true);
+  expect(firmFaultsOf(run, new LabFindings())).toEqual(["breaks-rule", "counts-sent"]);
 });
