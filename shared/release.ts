@@ -1,5 +1,5 @@
 /** The version in package.json, which a Worker or a bundled program cannot read. A test keeps the two the same. */
-export const RELEASE = "0.13.0";
+export const RELEASE = "0.14.0";
 
 /** The oldest release that may run in one cluster with this one. The data of all releases still opens. */
 export const OLDEST_PEER = "0.12";
