@@ -183,16 +183,9 @@ function isSeveral(text: string): boolean {
   return false;
 }
 
-/**
- * The value to bind for an empty blob. It is an empty view of a one-byte buffer, because Node 22 binds an array without
- * backing memory as NULL. Nothing refuses to start a node there, and its state would silently differ from the others'.
- */
-const EMPTY_BLOB = new Uint8Array(new ArrayBuffer(1), 0, 0);
-
 /** @internal for tests */
 export function toSqlite(value: SqlBinding): SqliteBinding {
   if (typeof value === "number" || typeof value === "string" || value === null) return value;
-  if ((value as Partial<ArrayBuffer> | undefined)?.byteLength === 0) return EMPTY_BLOB;
   if (value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);

@@ -32,12 +32,12 @@ function run(sandbox: Sandbox, args: readonly string[], failing = "") {
 
 describe.runIf(process.platform === "linux")("`.ci/run`", { tags: "long" }, () => {
   test("runs only the named steps of the gate, and shows their CPU time", ({ sandbox }) => {
-    expect(run(sandbox, ["old sqlite", "edge histories"])).toMatchObject({
+    expect(run(sandbox, ["simulation", "edge histories"])).toMatchObject({
       status: 0,
       stdout: expect.stringMatching(
-        /=== summary.*^old sqlite .*?CPU +\d+ s {2}passed$.*^all steps .*CPU +\d+ s$/ms,
+        /=== summary.*^simulation .*?CPU +\d+ s {2}passed$.*^all steps .*CPU +\d+ s$/ms,
       ),
-      scripts: ["test:sqlite", "histories -- --count 1 --edge"],
+      scripts: ["sim -- --seeds 100 --seed 7", "histories -- --count 1 --edge"],
     });
     expect(readdirSync(sandbox.folder("tmp"))).toEqual([]);
   });
@@ -60,7 +60,7 @@ describe.runIf(process.platform === "linux")("`.ci/run`", { tags: "long" }, () =
   });
 
   test("tells the tests which programs it installs", ({ sandbox }) => {
-    run(sandbox, ["old sqlite"]);
+    run(sandbox, ["simulation"]);
     const tools = readFileSync(join(sandbox.folder("checkout"), "tools"), "utf8")
       .trim()
       .split(" ");

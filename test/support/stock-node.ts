@@ -1,5 +1,5 @@
 import { delimiter, join } from "node:path";
-import { condaPackage } from "../../scripts/conda.ts";
+import { condaPackage } from "./conda.ts";
 
 // Releases of Node as people install them. conda-forge's packages contain the npm that each release comes with.
 

@@ -4,7 +4,7 @@ import { notWritten } from "../../../cli/backup/write-backup.ts";
 import { explainError } from "../../../ec2-node/disk/data-directory.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
 
-/** Node 24 has no name for EDQUOT. */
+/** Node has no name for EDQUOT. */
 const QUOTA = Object.assign(new Error("unknown error"), {
   code: "UNKNOWN",
   errno: -constants.errno.EDQUOT,

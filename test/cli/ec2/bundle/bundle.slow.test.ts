@@ -10,7 +10,6 @@ import { importsOf } from "../../../../scripts/imports.ts";
 import { call, post } from "../../../support/process/http.ts";
 import { CHECKOUT, NODE, test } from "../../../support/process/sandbox-test.ts";
 import { expectedTags, recordTags } from "../../../support/process/v8-tags.ts";
-import { NODE_24, stockNode } from "../../../support/stock-node.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "raft-lite-bundle-test-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -93,61 +92,51 @@ describe("the EC2 bundle's archive", () => {
   });
 });
 
-/** An instance keeps the Node 24 that it first installed. This one warns that SQLite is experimental. */
-const EARLY_NODE_24 = "24.11.1";
+describe("the EC2 bundle's executable", () => {
+  const program = join(release, "raft-lite");
+  const env = { ...process.env, NODE };
 
-describe.for([EARLY_NODE_24, NODE_24, process.versions.node])(
-  "the EC2 bundle's executable on Node %s",
-  (nodeVersion) => {
-    const program = join(release, "raft-lite");
-    const node = nodeVersion === process.versions.node ? NODE : join(stockNode(nodeVersion), "bin/node");
-    const env = { ...process.env, NODE: node };
-
-    plainTest("the bundled executable prints its version and its commands", () => {
-      const run = (...args: string[]) => spawnSync(program, args, { cwd: directory, env, encoding: "utf8" });
-      expect(run("--version")).toMatchObject({ status: 0, stdout: `${version}\n`, stderr: "" });
-      for (const command of ["node", "status", "command", "backup", "restore", "verify"])
-        expect(run(command, "--help").status).toBe(0);
-      for (const command of ["start", "ec2"]) {
-        expect(run(command)).toMatchObject({
-          status: 2,
-          stderr: expect.stringContaining(`unknown command '${command}'`),
-        });
-      }
-    });
-
-    // In early versions of Node 24, the heap flag alone makes V8 reject the code cache.
-    if (nodeVersion !== EARLY_NODE_24) {
-      test("the bundled executable keeps Node's code cache and uses the same flags as the npm package", async ({
-        sandbox,
-      }) => {
-        const tags = recordTags(sandbox.directory);
-        const args = ["node", "--id", "A", "--host", "127.0.0.1", "--port", "0"];
-        const running = sandbox.run("A", program, args, { env: { ...tags.env, NODE: node } });
-        await running.line(/Became Leader/);
-        running.signal("SIGTERM");
-        await running.ended();
-        expect(tags.read()).toEqual([expectedTags(node)]);
+  plainTest("the bundled executable prints its version and its commands", () => {
+    const run = (...args: string[]) => spawnSync(program, args, { cwd: directory, env, encoding: "utf8" });
+    expect(run("--version")).toMatchObject({ status: 0, stdout: `${version}\n`, stderr: "" });
+    for (const command of ["node", "status", "command", "backup", "restore", "verify"])
+      expect(run(command, "--help").status).toBe(0);
+    for (const command of ["start", "ec2"]) {
+      expect(run(command)).toMatchObject({
+        status: 2,
+        stderr: expect.stringContaining(`unknown command '${command}'`),
       });
     }
+  });
 
-    test("the bundled executable runs a complete node that serves writes and reads", async ({ sandbox }) => {
-      const ports = await sandbox.ports(2);
-      const args = ["node", "--id", "A", "--port", String(ports[0]), "--client-port", String(ports[1])];
-      const running = sandbox.run("A", program, [...args, "--data-dir", sandbox.folder("A")], { env });
-      await running.line(/Started on port/);
-      const clients = `http://127.0.0.1:${ports[1]}`;
-      expect((await post(`${clients}/command?timeout=30s`, { cmd: "SET x=5" })).status).toBe(200);
-      expect((await call(`${clients}/v1/kv/x?raw`)).text).toBe("5");
-      const table = spawnSync(program, ["status", clients], { env, encoding: "utf8" });
-      expect(table).toMatchObject({ status: 0, stdout: expect.stringMatching(/^A +Leader/m), stderr: "" });
-      running.signal("SIGTERM");
-      expect(await running.ended()).toEqual({ code: 0, signal: null });
-      // The signal reached the node directly, without a wrapper process in between.
-      expect(running.stderr).toBe("");
-      const verdict = spawnSync(program, ["verify", sandbox.folder("A")], { env, encoding: "utf8" });
-      expect([verdict.status, verdict.stderr]).toEqual([0, ""]);
-      expect(statSync(join(sandbox.folder("A"), "raft.sqlite")).size).toBeGreaterThan(0);
-    });
-  },
-);
+  test("the bundled executable keeps Node's code cache and uses the same flags as the npm package", async ({
+    sandbox,
+  }) => {
+    const tags = recordTags(sandbox.directory);
+    const args = ["node", "--id", "A", "--host", "127.0.0.1", "--port", "0"];
+    const running = sandbox.run("A", program, args, { env: { ...tags.env, NODE } });
+    await running.line(/Became Leader/);
+    running.signal("SIGTERM");
+    await running.ended();
+    expect(tags.read()).toEqual([expectedTags()]);
+  });
+
+  test("the bundled executable runs a complete node that serves writes and reads", async ({ sandbox }) => {
+    const ports = await sandbox.ports(2);
+    const args = ["node", "--id", "A", "--port", String(ports[0]), "--client-port", String(ports[1])];
+    const running = sandbox.run("A", program, [...args, "--data-dir", sandbox.folder("A")], { env });
+    await running.line(/Started on port/);
+    const clients = `http://127.0.0.1:${ports[1]}`;
+    expect((await post(`${clients}/command?timeout=30s`, { cmd: "SET x=5" })).status).toBe(200);
+    expect((await call(`${clients}/v1/kv/x?raw`)).text).toBe("5");
+    const table = spawnSync(program, ["status", clients], { env, encoding: "utf8" });
+    expect(table).toMatchObject({ status: 0, stdout: expect.stringMatching(/^A +Leader/m), stderr: "" });
+    running.signal("SIGTERM");
+    expect(await running.ended()).toEqual({ code: 0, signal: null });
+    // The signal reached the node directly, without a wrapper process in between.
+    expect(running.stderr).toBe("");
+    const verdict = spawnSync(program, ["verify", sandbox.folder("A")], { env, encoding: "utf8" });
+    expect([verdict.status, verdict.stderr]).toEqual([0, ""]);
+    expect(statSync(join(sandbox.folder("A"), "raft.sqlite")).size).toBeGreaterThan(0);
+  });
+});

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 /** Installs a package of conda-forge below node_modules/.cache unless an earlier run did, and returns its directory. */
 export function condaPackage(name: string, version: string): string {
-  const prefix = join(import.meta.dirname, "../node_modules/.cache/conda", `${name}-${version}`);
+  const prefix = join(import.meta.dirname, "../../node_modules/.cache/conda", `${name}-${version}`);
   const complete = join(prefix, "complete");
   if (existsSync(complete)) return prefix;
   const words = ["create", "-q", "-y", "-p", prefix, "-c", "conda-forge", `${name}==${version}`];
