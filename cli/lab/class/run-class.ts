@@ -2,7 +2,7 @@ import { availableParallelism } from "node:os";
 import { resolve } from "node:path";
 import { plural } from "../../../shared/text/plural.ts";
 import type { LabResult } from "../cluster/result.ts";
-import { DOUBTS } from "../failures/load-doubt.ts";
+import { DOUBTS, withDoubt } from "../failures/load-doubt.ts";
 import { MachineLoad } from "../failures/machine-load.ts";
 import { ClassFiles } from "./class-files.ts";
 import type { ClassResult, ClassRow, Submission } from "./class-result.ts";
@@ -125,7 +125,7 @@ class ClassRun {
     if (signal.aborted && typeof outcome === "string") return null;
     // A lab that ends at once, or without a result, has not measured the load itself.
     const doubt = mayComeFromLoad && this.#load.wasStarved(beganAt) ? DOUBTS.overloaded : null;
-    const result = typeof outcome === "string" ? null : { ...outcome, doubt: outcome.doubt ?? doubt };
+    const result = typeof outcome === "string" ? null : withDoubt(outcome, outcome.doubt ?? doubt);
     const row =
       result === null ? unjudgedRow(submission, String(outcome), doubt) : judgedRow(submission, result);
     const lacksPort = row.verdict !== "passed" && PORT_IN_USE.test(JSON.stringify(outcome));

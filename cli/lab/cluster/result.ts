@@ -9,7 +9,7 @@ import type { TranscriptStep } from "./transcript.ts";
 export interface LabResult {
   /** The verdict is `passed`. */
   readonly ok: boolean;
-  /** `not judged`: no scenario has failed, but the lab never saw the program run Raft, or saw no write in a log. */
+  /** `not judged`: no scenario has failed, but the lab saw no Raft activity or no write in a log, or it has a `doubt`. */
   readonly verdict: "passed" | "failed" | "not judged";
   /** Why a busy machine makes the verdict unreliable, or null. */
   readonly doubt: string | null;

@@ -10,6 +10,15 @@ export const DOUBTS = {
   skipped: "Checks were skipped while the machine was overloaded. Rerun the lab when it is less busy.",
 } as const;
 
+/** Ends the summary of a run that would have passed without its doubt. */
+export const WITHHELD_PASS = " Nothing failed, but the program cannot be judged: load may have hidden a bug.";
+
+/** Adds a doubt to a result. A pass in doubt becomes `not judged`, because a skipped check can hide a bug. */
+export function withDoubt(result: LabResult, doubt: string | null): LabResult {
+  if (doubt === null || result.verdict !== "passed") return { ...result, doubt };
+  return { ...result, ok: false, verdict: "not judged", doubt, summary: result.summary + WITHHELD_PASS };
+}
+
 /** What a lab tells the grading of a class, beside its result. */
 export interface LoadJudgment {
   /** An overloaded machine can cause this outcome, or a part of it. */

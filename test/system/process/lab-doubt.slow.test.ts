@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
 import type { ClassResult } from "../../../cli/lab/class/class-result.ts";
-import { DOUBTS } from "../../../cli/lab/failures/load-doubt.ts";
+import { DOUBTS, WITHHELD_PASS } from "../../../cli/lab/failures/load-doubt.ts";
 import { skipsChecks } from "../../../cli/lab/report/verdict.ts";
 import { BROKEN_RULES } from "../../cli/lab/students/broken-rules.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
@@ -42,9 +42,23 @@ describe.skipIf(IS_WINDOWS)("the lab's doubt", { timeout: 180_000 }, () => {
     expect([code, doubt]).toEqual([3, expect.stringContaining("overloaded")]);
   });
 
+  test("a pass that skipped checks during a stall exits with 3", async ({ sandbox }) => {
+    writeFileSync(join(sandbox.directory, "node.py"), editedProgram("lab", []));
+    const script = `case $1 in */solo-*) ${freezesLab(1.5)}; exit 1;; esac; shift; exec python3 "$@"`;
+    writeFileSync(join(sandbox.directory, "run.sh"), script);
+    const template = `cd {dir} && LAB=$PPID sh '${sandbox.directory}/run.sh' {dir} '${sandbox.directory}/node.py' --id {id} --port {port} --peers {peers}`;
+    const running = sandbox.raftLite("lab", ["lab", "--json", "--scenarios", "1,12", "--cmd", template]);
+    expect((await running.ended(170_000)).code).toBe(3);
+    expect(JSON.parse(running.stdout)).toMatchObject({
+      ok: false,
+      verdict: "not judged",
+      summary: `1 of 2 scenarios passed, 1 skipped.${WITHHELD_PASS}`,
+    });
+  });
+
   test.concurrent.for([
     // The freeze outlasts the wait for the first node of scenario 12, which is twice the patience.
-    ["passed", "1,12", LOG_BUGS, `case $PWD in */solo-*) ${freezesLab(17)};; esac`],
+    ["not judged", "1,12", LOG_BUGS, `case $PWD in */solo-*) ${freezesLab(17)};; esac`],
     ["failed", "1,2", BROKEN_RULES.commits, freezesLab(4)],
   ] as const)(
     "after a freeze, it is wherever the verdict %s is",

@@ -1,7 +1,12 @@
 import { expect, test } from "vitest";
 import { LabFindings } from "../../../../cli/lab/cluster/findings.ts";
 import type { Failure, LabResult } from "../../../../cli/lab/cluster/result.ts";
-import { firmFaultsOf, fitsLoad, mayComeFromLoad } from "../../../../cli/lab/failures/load-doubt.ts";
+import {
+  firmFaultsOf,
+  fitsLoad,
+  mayComeFromLoad,
+  withDoubt,
+} from "../../../../cli/lab/failures/load-doubt.ts";
 
 const result = (fields: object): LabResult =>
   ({ notes: [], scenarios: [], ...fields }) as unknown as LabResult;
@@ -72,4 +77,20 @@ test("a broken rule stays firm beside a failure that load can explain", () => {
   const run = result({ verdict: "failed", scenarios: failures.map((failure) => ({ failure })) });
   expect(mayComeFromLoad(run, new LabFindings())).toBe(true);
   expect(firmFaultsOf(run, new LabFindings())).toEqual(["breaks-rule", "counts-sent"]);
+});
+
+test.each([
+  ["passed", null, "passed"],
+  ["passed", "Too busy.", "not judged"],
+  ["failed", "Too busy.", "failed"],
+  ["not judged", "Too busy.", "not judged"],
+])("the verdict %s with the doubt %s becomes %s", (before, doubt, verdict) => {
+  expect(
+    withDoubt(result({ ok: before === "passed", verdict: before, summary: "Done." }), doubt),
+  ).toMatchObject({
+    ok: verdict === "passed",
+    verdict,
+    doubt,
+    summary: verdict === before ? "Done." : expect.stringMatching(/^Done\. .*cannot be judged/),
+  });
 });
