@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import type { SqliteStorage } from "../../shared/storage/sqlite.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import type { MemberClass, Product } from "./product.ts";
 import { Meter, meteredStorage } from "./storage.ts";
 import { after, hasPendingTimeouts, sleep } from "./time.ts";
@@ -68,7 +67,7 @@ export class VirtualDurableObjects {
   }
 
   async #deliver(name: string, method: string, args: readonly unknown[]): Promise<unknown> {
-    const { methods, gates } = getOrAdd(this.#instances, name, () => this.#construct(name));
+    const { methods, gates } = this.#instances.getOrInsertComputed(name, () => this.#construct(name));
     while (gates.size > 0) await Promise.all(gates);
     return await methods[method]!(...args);
   }
@@ -91,7 +90,7 @@ export class VirtualDurableObjects {
   /** Cloudflare bills each change of the alarm or of a key as one written row. */
   #storageOf(name: string): object {
     const { meter } = this;
-    const stored = getOrAdd(this.#stored, name, () => ({
+    const stored = this.#stored.getOrInsertComputed(name, () => ({
       database: meteredStorage(this.#product, meter),
       values: new Map(),
       alarm: null,

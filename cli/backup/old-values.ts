@@ -2,7 +2,6 @@ import type { LogIndex } from "../../shared/raft/types.ts";
 import type { LogStore } from "../../shared/storage/log-store.ts";
 import type { DurableStorage, SqlStorage } from "../../shared/storage/port.ts";
 import type { TableMaintenance } from "../../shared/store/key-space/table-maintenance.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 
 /** The locations of the current values. They are in a table, so that memory does not grow with the number of keys. */
 const CREATE = `
@@ -41,7 +40,7 @@ function* removing(sql: SqlStorage, log: LogStore, tables: TableMaintenance): Ge
     const end = sql.exec<{ entry: number }>(END_OF_PAGE, reached).toArray()[0]?.entry ?? log.applied;
     const sparse = new Map<LogIndex, Map<number, number>>();
     for (const { entry, start, size } of sql.exec<LiveValue>(PAGE, reached, end).toArray()) {
-      const parts = getOrAdd(sparse, entry, () => new Map());
+      const parts = sparse.getOrInsertComputed(entry, () => new Map());
       if (size > 0) parts.set(start, size);
     }
     const isNeeded = Object.assign((index: LogIndex) => sparse.has(index), { sparse, erases: true });

@@ -2,7 +2,6 @@ import { byKeyBytes } from "../../shared/client/calls/key-order.ts";
 import { scanPages } from "../../shared/client/calls/scan.ts";
 import type { Caller } from "../../shared/client/transport/perform.ts";
 import { printable } from "../../shared/text/printable.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { textTable } from "../support/terminal/text-table.ts";
 import type { ReadFlags } from "./actions.ts";
 import { Output } from "./output.ts";
@@ -23,7 +22,7 @@ export async function printUsage(caller: Caller, prefix: string, { json, stale }
     for (const { key, value } of entries) {
       // Skip a slash that follows the prefix, so that `app` shows the folders in `app/`.
       const folder = key.slice(0, key.indexOf("/", prefix.length + 1) + 1) || prefix;
-      const usage = getOrAdd(folders, folder, () => ({ folder, keys: 0, bytes: 0 }));
+      const usage = folders.getOrInsertComputed(folder, () => ({ folder, keys: 0, bytes: 0 }));
       usage.keys++;
       usage.bytes += Buffer.byteLength(key) + value.length;
     }

@@ -1,5 +1,4 @@
 import type { ClientTransport, Exchanged } from "../../shared/client/transport/exchange.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { CHANNEL_PATH, CHANNEL_PROTOCOL, MAX_HEAD_LENGTH } from "../channel.ts";
 import type { ChannelCall } from "./client-end.ts";
 import { ClientEnd, TICK_MS } from "./client-end.ts";
@@ -25,7 +24,7 @@ export function channelTransport(start: StartRequest): ClientTransport {
     let text = `${method} ${target}`;
     for (const name in headers) text += `\n${name}: ${headers[name]}`;
     if (text.length > MAX_TEXT_LENGTH) return plain(url, request, timeout, onProgress);
-    const link = getOrAdd(links, url, () => new Link(url, start, plain));
+    const link = links.getOrInsertComputed(url, () => new Link(url, start, plain));
     return new Promise((resolve) =>
       link.send({ request, text, timeout, onProgress, resolve, head: null, parts: [] }),
     );

@@ -2,7 +2,6 @@ import type { Agent, ClientRequest, RequestOptions } from "node:http";
 import type { Socket } from "node:net";
 import type { ClientTransport, Exchanged } from "../../shared/client/transport/exchange.ts";
 import { USER_AGENT } from "../../shared/protocol/user-agent.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { joinBytes } from "../../shared/util/join-bytes.ts";
 
 /**
@@ -23,11 +22,11 @@ export function connectionPool(ca: string | undefined): StartRequest {
   const agents = new Map<boolean, Agent>();
   const urls = new Map<string, URL>();
   return (url, target, options) => {
-    const { protocol, hostname, port, pathname } = getOrAdd(urls, url, () => new URL(url));
+    const { protocol, hostname, port, pathname } = urls.getOrInsertComputed(url, () => new URL(url));
     const usesTls = protocol === "https:";
     // Importing node:http would load Node's whole fetch implementation.
     const http = process.getBuiltinModule(usesTls ? "node:https" : "node:http");
-    const agent = getOrAdd(agents, usesTls, () => {
+    const agent = agents.getOrInsertComputed(usesTls, () => {
       const trust = ca && { secureContext: process.getBuiltinModule("node:tls").createSecureContext({ ca }) };
       const kept = { keepAlive: true, timeout: MAX_IDLE_MS, maxFreeSockets: Number.POSITIVE_INFINITY };
       return withOpenSockets(new http.Agent({ ...kept, ...trust }), usesTls ? "secureConnect" : "connect");

@@ -1,7 +1,6 @@
 import type { LookupAddress } from "node:dns";
 import dns from "node:dns";
 import type { LookupFunction } from "node:net";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 
 /**
  * Keeps slow DNS lookups from delaying the node. Lookups run in the thread pool that also syncs the disk, two at a time, and
@@ -65,7 +64,7 @@ export class NameLookup {
   }
 
   #refreshed(text: string): CachedName {
-    const name = getOrAdd(this.#names, text, (): CachedName => {
+    const name = this.#names.getOrInsertComputed(text, (): CachedName => {
       return { text, addresses: [], error: null, freshUntil: 0, isPending: false, asked: [] };
     });
     if (!name.isPending && this.#now() >= name.freshUntil) this.#begin(name);

@@ -10,7 +10,6 @@ import { RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
 import { USER_AGENT } from "../../shared/protocol/user-agent.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { AnsweringPeers } from "./answering-peers.ts";
 import { peerNames } from "./name-lookup.ts";
 import {
@@ -87,12 +86,12 @@ export class HttpTransport implements Transport {
   }
 
   pendingTo(address: string): PendingConnections {
-    return getOrAdd(this.#pending, address, () => new PendingConnections());
+    return this.#pending.getOrInsertComputed(address, () => new PendingConnections());
   }
 
   async post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
     if (typeof body !== "string") throw new TransportError("broken", "plain HTTP supports only text RPCs");
-    const target = getOrAdd(this.#targets, address, () => parseTarget(address));
+    const target = this.#targets.getOrInsertComputed(address, () => parseTarget(address));
     const pending = this.pendingTo(address);
     const startedAt = performance.now();
     const deadline = startedAt + timeoutMs;

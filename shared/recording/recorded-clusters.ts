@@ -1,5 +1,4 @@
 import type { NodeId } from "../raft/types.ts";
-import { getOrAdd } from "../util/get-or-add.ts";
 import type { Findings } from "./findings.ts";
 import type { RecordedElectorate, RecordedVotes } from "./recorded-elections.ts";
 import { RecordedElections } from "./recorded-elections.ts";
@@ -31,7 +30,7 @@ export class RecordedClusters {
   }
 
   of(clusterId: string): RecordedCluster {
-    return getOrAdd(this.#clusters, clusterId, () => ({
+    return this.#clusters.getOrInsertComputed(clusterId, () => ({
       clusterId,
       log: new RecordedLog(this.#findings),
       elections: new RecordedElections(this.#findings),
@@ -44,7 +43,7 @@ export class RecordedClusters {
     const { members, log } = this.of(clusterId);
     log.configured(index, voters);
     for (const voter of voters) {
-      if (voter !== null) getOrAdd(members, voter[0], () => new Set()).add(voter[1]);
+      if (voter !== null) members.getOrInsertComputed(voter[0], () => new Set()).add(voter[1]);
     }
   }
 
@@ -92,7 +91,7 @@ function pairsSharingStore(
     const others = new Set<RecordedCluster>();
     for (const [id, stores] of cluster.members) {
       for (const store of stores) {
-        const known = getOrAdd(ofStore, `${id} ${store}`, () => []);
+        const known = ofStore.getOrInsertComputed(`${id} ${store}`, () => []);
         for (const other of known) others.add(other);
         if (known.length < maxClustersPerStore) known.push(cluster);
       }

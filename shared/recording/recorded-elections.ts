@@ -1,5 +1,4 @@
 import type { NodeId, Term } from "../raft/types.ts";
-import { getOrAdd } from "../util/get-or-add.ts";
 import type { Findings, Where } from "./findings.ts";
 import type { LeaderLog } from "./recorded-log.ts";
 import type { RecordedVoter } from "./records.ts";
@@ -38,8 +37,8 @@ export class RecordedVotes {
   }
 
   cast(node: NodeId, store: string, term: Term, to: NodeId, where: Where): void {
-    const votes = getOrAdd(this.#votes, store, () => new Map());
-    const known = getOrAdd(votes, term, () => ({ to, where }));
+    const votes = this.#votes.getOrInsertComputed(store, () => new Map());
+    const known = votes.getOrInsertComputed(term, () => ({ to, where }));
     if (known.to === to) return;
     const message = `${node} voted for both ${known.to} and ${to} in term ${term}`;
     this.#findings.add("one-vote-per-term", message, known.where, where);
@@ -69,7 +68,7 @@ export class RecordedElections {
   leads(leadership: Leadership, isElected: boolean): void {
     const { term, node, store, where } = leadership;
     this.all.push(leadership);
-    const known = getOrAdd(this.leaders, term, () => leadership);
+    const known = this.leaders.getOrInsertComputed(term, () => leadership);
     if (known === leadership || (known.store === store && !isElected)) return;
     const problem =
       known.store === store
@@ -89,7 +88,7 @@ export class RecordedElections {
     for (const following of this.followings) {
       const { term, leader, node, where } = following;
       const leading = this.leaders.get(term);
-      const known = getOrAdd(heard, term, () => following);
+      const known = heard.getOrInsertComputed(term, () => following);
       if (leading !== undefined && leading.node !== leader) {
         const message = `${leading.node} was leader in term ${term}, but ${node} followed ${leader}`;
         this.#findings.add("election-safety", message, leading.where, where);

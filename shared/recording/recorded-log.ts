@@ -1,5 +1,4 @@
 import type { LogIndex, NodeId, Term } from "../raft/types.ts";
-import { getOrAdd } from "../util/get-or-add.ts";
 import type { Findings, Where } from "./findings.ts";
 import type { RecordedVoter } from "./records.ts";
 import { nameOf, quorumOf } from "./records.ts";
@@ -98,7 +97,7 @@ export class RecordedLog {
 
   /** Records that the entries of `term` begin at index `first`. `before` is the previous entry's term, or undefined if unknown. */
   begins(term: Term, first: LogIndex, before: Term | undefined, where: Where): void {
-    const known = getOrAdd(this.#beginnings, term, () => ({ first, before, where }));
+    const known = this.#beginnings.getOrInsertComputed(term, () => ({ first, before, where }));
     if (known.first !== first) {
       const message = `the entries of term ${term} begin at ${first} in one log and at ${known.first} in another`;
       this.#findings.add("log-matching", message, known.where, where);
@@ -112,7 +111,7 @@ export class RecordedLog {
 
   /** Records the content hash at `index`, and reports a finding if another log has a different hash for that index and term. */
   hashes(term: Term, index: LogIndex, hash: string, where: Where): void {
-    const table = getOrAdd(this.#hashes, term, () => new HashTable());
+    const table = this.#hashes.getOrInsertComputed(term, () => new HashTable());
     const other = table.note(index, Number.parseInt(hash, 16), where);
     if (other === null) return;
     const message = `two logs both contain entry ${index} of term ${term}, but differ at or shortly before it`;
@@ -120,12 +119,12 @@ export class RecordedLog {
   }
 
   configured(index: LogIndex, voters: readonly RecordedVoter[]): void {
-    const known = getOrAdd(this.#electorates, JSON.stringify(voters), () => ({ index, voters }));
+    const known = this.#electorates.getOrInsertComputed(JSON.stringify(voters), () => ({ index, voters }));
     known.index = Math.max(known.index, index);
   }
 
   commits(claim: CommitClaim): void {
-    if (getOrAdd(this.#commits, claim.term, () => claim).index < claim.index) {
+    if (this.#commits.getOrInsertComputed(claim.term, () => claim).index < claim.index) {
       this.#commits.set(claim.term, claim);
     }
     for (const stretch of claim.runs.stretches(claim.from, claim.index)) this.#commit(stretch, claim);

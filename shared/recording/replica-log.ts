@@ -1,5 +1,4 @@
 import type { LogIndex, NodeId, Term } from "../raft/types.ts";
-import { getOrAdd } from "../util/get-or-add.ts";
 import { BLOCK_ENTRIES, blockStart } from "./content-hash.ts";
 import type { Evidence, GapKind } from "./evidence.ts";
 import type { Rule, Where } from "./findings.ts";
@@ -240,7 +239,7 @@ export class ReplicaLog {
   }
 
   #hold(clusterId: string, from: LogIndex, to: LogIndex): void {
-    const held = getOrAdd(this.#held, clusterId, () => new Map<Term, LogRange>());
+    const held = this.#held.getOrInsertComputed(clusterId, () => new Map<Term, LogRange>());
     for (const { term, first, last } of this.runs.stretches(from, to)) {
       const known = held.get(term) ?? { first, last };
       held.set(term, { first: Math.min(known.first, first), last: Math.max(known.last, last) });

@@ -1,4 +1,3 @@
-import { toBase64 } from "./base64.ts";
 import { NativeDate, prototypeOf } from "./prototype-of.ts";
 
 /** The nesting limit for a state. Reading a deeper state back could overflow the stack, which is smaller on some machines. */
@@ -101,7 +100,7 @@ export class StateWriter {
       case NativeDate.prototype:
         return `{"$date":${JSON.stringify((value as Date).getTime())}}`;
       case Uint8Array.prototype:
-        return `{"$bytes":"${toBase64(value as Uint8Array)}"}`;
+        return `{"$bytes":"${(value as Uint8Array).toBase64()}"}`;
       default:
         throw this.#refusal(`an object of class ${value.constructor?.name}`);
     }

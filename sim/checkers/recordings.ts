@@ -9,7 +9,6 @@ import { LineWriter, placeOf } from "../../shared/recording/record-line.ts";
 import { Recorder } from "../../shared/recording/recorder.ts";
 import { relayRecorder } from "../../shared/recording/relay-recorder.ts";
 import { segmentFileName, shortStore } from "../../shared/recording/segment-name.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { Random } from "../random.ts";
 
 /** The size of a recording's segment. It is small, so that even a short run fills several segments. */
@@ -38,7 +37,7 @@ export class Recordings {
 
   /** Creates the recorder for one incarnation of a node. */
   recorder(id: NodeId, clock: Clock): NodeRecorder {
-    return getOrAdd(this.#disks, id, () => new RecordingDisk(this.#random.fork(id))).start(clock);
+    return this.#disks.getOrInsertComputed(id, () => new RecordingDisk(this.#random.fork(id))).start(clock);
   }
 
   ended(id: NodeId): void {

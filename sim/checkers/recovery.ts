@@ -1,6 +1,5 @@
 import type { NodeStatus } from "../../shared/node/api.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { BACKSTOP_MS } from "../../worker/config/defaults.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { nodeIdOf } from "../cluster/machine-names.ts";
@@ -216,7 +215,7 @@ function compareStored(recovery: Recovery): void {
   const byApplied = new Map<number, { readonly id: string; readonly tables: string }>();
   for (const machine of members(recovery).filter(({ hasLostDisk }) => !hasLostDisk)) {
     const { applied, tables } = machine.stored();
-    const other = getOrAdd(byApplied, applied, () => ({ id: machine.id, tables }));
+    const other = byApplied.getOrInsertComputed(applied, () => ({ id: machine.id, tables }));
     if (other.tables === tables) continue;
     const both = `${other.id} has stored ${other.tables}, ${machine.id} ${tables}`;
     throw fail(recovery, "replicas-agree", `after entry ${applied}: ${both}`);

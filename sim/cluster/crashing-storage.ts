@@ -2,7 +2,6 @@ import type { DatabaseSync } from "node:sqlite";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { SqliteBinding } from "../../shared/storage/sqlite.ts";
 import { SqliteStorage } from "../../shared/storage/sqlite.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 
 export interface CrashingStorageOptions {
   /** Calls `done` when the disk has finished a sync, after a virtual time. Default: in a microtask. */
@@ -215,7 +214,7 @@ function replay(database: DatabaseSync, transactions: readonly (readonly LoggedS
       database.exec(query);
       continue;
     }
-    getOrAdd(prepared, query, () => database.prepare(query)).all(...bindings);
+    prepared.getOrInsertComputed(query, () => database.prepare(query)).all(...bindings);
   }
   database.exec("COMMIT");
 }

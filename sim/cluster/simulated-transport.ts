@@ -1,6 +1,5 @@
 import type { ExchangeBody, Transport, TransportFailure, TransportReply } from "../../shared/node/ports.ts";
 import { MAX_PIPELINED_RPCS, TransportError } from "../../shared/node/ports.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import type { MachineClock } from "./machine-clock.ts";
 import type { Endpoint } from "./network.ts";
@@ -75,7 +74,9 @@ export function createSimulatedTransport(
     if (to !== undefined) observer.leaves(machine.id, to.id, body);
     const key = `${queue} ${address}`;
     const isShared = pipelines && queue !== undefined && to !== undefined && to.id !== WITHOUT_PIPELINE;
-    const stream = isShared ? getOrAdd(streams, key, () => new SimulatedStream()) : new SimulatedStream();
+    const stream = isShared
+      ? streams.getOrInsertComputed(key, () => new SimulatedStream())
+      : new SimulatedStream();
     const { rpcs } = stream;
     if (rpcs.length >= MAX_PIPELINED_RPCS) {
       // Throw from a separate event, so that the simulation fails. The node would catch an error thrown by `post`, and treat

@@ -1,7 +1,6 @@
 import { KNOWN_CLUSTER_VERSION } from "../../shared/raft/cluster-version.ts";
 import type { LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 
 /** A command that took effect. */
 export interface CommittedCommand {
@@ -34,7 +33,7 @@ export class CommittedLog {
   readonly #runs = new Map<NodeId, ProcessProgress[]>();
 
   started(id: NodeId, applied: LogIndex, held: LogIndex): void {
-    getOrAdd(this.#runs, id, () => []).push({ since: applied, held, appliedMs: new Map() });
+    this.#runs.getOrInsertComputed(id, () => []).push({ since: applied, held, appliedMs: new Map() });
   }
 
   /**

@@ -3,7 +3,6 @@ import { isRefusal } from "../../shared/protocol/refusal.ts";
 import type { LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
 import type { LogEntry, Origin } from "../../shared/storage/entry.ts";
 import { CHANGE_SCHEMA } from "../../shared/storage/entry.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import type { Report } from "./violation.ts";
 
 /** A command's effect on the first replica that applied it. The command must have the same effect on all other replicas. */
@@ -99,7 +98,7 @@ export class EffectInvariants {
 
   /** Checks the state of `id` after entry `index` against the other replicas. */
   dumped(id: NodeId, index: LogIndex, dump: string): void {
-    const known = getOrAdd(this.#dumps, index, () => dump);
+    const known = this.#dumps.getOrInsertComputed(index, () => dump);
     if (known === dump) return;
     const problem = `the state of ${id} after entry ${index} is ${dump}, another's ${known}`;
     const before =
@@ -138,7 +137,7 @@ export class EffectInvariants {
     this.#effects.push(effect);
     if (origin === null) return;
     const key = originKey(origin);
-    const earlier = getOrAdd(this.#byOrigin, key, () => effect);
+    const earlier = this.#byOrigin.getOrInsertComputed(key, () => effect);
     if (earlier !== effect) {
       const problem = `${id} applies command ${key} at ${effect.index}, which took effect at ${earlier.index} already`;
       this.#report("at-most-once", problem);

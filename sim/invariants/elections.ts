@@ -1,5 +1,4 @@
 import type { NodeId, Term } from "../../shared/raft/types.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import { nodeIdOf } from "../cluster/machine-names.ts";
 import type { DiskContent } from "../cluster/observed-disk.ts";
 import type { LogInvariants } from "./logs.ts";
@@ -37,7 +36,7 @@ export class ElectionInvariants {
    */
   leads(id: NodeId, term: Term): void {
     if (!this.#leaders.has(term)) this.#checkVotes(id, term);
-    const known = getOrAdd(this.#leaders, term, () => id);
+    const known = this.#leaders.getOrInsertComputed(term, () => id);
     if (known !== id) this.#report("election-safety", `${known} and ${id} both lead term ${term}`);
   }
 

@@ -1,5 +1,4 @@
 import type { Configuration, LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import type { DiskContent, StoredEntry } from "../cluster/observed-disk.ts";
 import { firstDifference, isEqual, noContent } from "../cluster/observed-disk.ts";
 import type { Electorate } from "./members.ts";
@@ -287,7 +286,7 @@ export class LogInvariants {
       this.#report("monotonic-time", `${id}: entry ${index} is older than the one before it`);
     }
     const { checksum } = entry;
-    const known = getOrAdd(this.#known, `${index} ${entry.term}`, () => ({
+    const known = this.#known.getOrInsertComputed(`${index} ${entry.term}`, () => ({
       checksum,
       previousTerm,
       onlyAt: id,

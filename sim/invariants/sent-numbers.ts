@@ -1,5 +1,4 @@
 import type { NodeId } from "../../shared/raft/types.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import type { WireMessage } from "../cluster/wire-exchange.ts";
 import type { OriginName } from "./effects.ts";
 import type { Report } from "./violation.ts";
@@ -38,7 +37,11 @@ export class SentNumberInvariants {
   }
 
   sends(id: NodeId, message: WireMessage, boot: number): void {
-    const sender = getOrAdd(this.#senders, id, () => ({ boot, rounds: new Map(), floors: new Map() }));
+    const sender = this.#senders.getOrInsertComputed(id, () => ({
+      boot,
+      rounds: new Map(),
+      floors: new Map(),
+    }));
     sender.boot = Math.max(sender.boot, boot);
     if (message.type === "AppendEntries") this.#checkRound(id, sender, message, boot);
     for (const { floor } of message.commands ?? [])
@@ -46,7 +49,7 @@ export class SentNumberInvariants {
   }
 
   #checkRound(id: NodeId, { rounds }: Sender, { term, round }: WireMessage, boot: number): void {
-    const first = getOrAdd(rounds, `${term} ${round}`, () => boot);
+    const first = rounds.getOrInsertComputed(`${term} ${round}`, () => boot);
     if (first === boot) return;
     this.#report(
       "round-is-fresh",

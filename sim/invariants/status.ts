@@ -1,6 +1,5 @@
 import type { NodeStatus } from "../../shared/node/api.ts";
 import type { LogIndex } from "../../shared/raft/types.ts";
-import { getOrAdd } from "../../shared/util/get-or-add.ts";
 import type { DiskContent } from "../cluster/observed-disk.ts";
 import type { Report } from "./violation.ts";
 
@@ -28,7 +27,7 @@ export function statusCheck(
       const commandIndex = status.logStart + place;
       if (commandIndex > status.commitIndex) return;
       const shown = JSON.stringify(line);
-      const known = getOrAdd(lines, commandIndex, () => shown);
+      const known = lines.getOrInsertComputed(commandIndex, () => shown);
       if (known !== shown) lie(`${shown} as command ${commandIndex}, which was ${known}`);
     });
   };

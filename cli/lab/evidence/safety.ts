@@ -1,4 +1,3 @@
-import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import type { LabEntry } from "./entry.ts";
 import { LabViolation } from "./rules.ts";
 import type { Sample } from "./status.ts";
@@ -25,7 +24,7 @@ export class SafetyChecker {
   readonly #replicated = new Map<string, Sample>();
 
   replicated(command: string, leader: Sample): void {
-    getOrAdd(this.#replicated, command, () => leader);
+    this.#replicated.getOrInsertComputed(command, () => leader);
   }
 
   wasReplicated(command: string): boolean {
@@ -84,7 +83,7 @@ export class SafetyChecker {
 
   #checkLeader(sample: Sample): void {
     if (sample.role !== "Leader" || sample.term === null) return;
-    const first = getOrAdd(this.leaders, sample.term, () => sample);
+    const first = this.leaders.getOrInsertComputed(sample.term, () => sample);
     if (first.id !== sample.id)
       throw new LabViolation(
         "one-leader",
@@ -97,7 +96,7 @@ export class SafetyChecker {
     const entries = entriesOf(sample);
     for (const [at, [index, { term }]] of entries.entries()) {
       if (term === null) continue;
-      const other = getOrAdd(this.#entries, `${index} ${term}`, () => sample);
+      const other = this.#entries.getOrInsertComputed(`${index} ${term}`, () => sample);
       // Log Matching requires the two logs to be equal up to this entry. Comparing the entry and its predecessor is enough,
       // because the predecessor is checked in the same way.
       if (!entries.slice(Math.max(0, at - 1), at + 1).some((one) => lacks(other, ...one))) continue;
@@ -136,7 +135,7 @@ export class SafetyChecker {
       }
     }
     for (const [index, entry] of entriesOf(sample))
-      if (index < end) getOrAdd(this.#committed, index, () => ({ entry, by: sample }));
+      if (index < end) this.#committed.getOrInsertComputed(index, () => ({ entry, by: sample }));
   }
 }
 

@@ -10,7 +10,6 @@ import { untilReadable } from "../../../shared/http/kv/read-route.ts";
 import { flag, parameter, requestOptions } from "../../../shared/http/parameters.ts";
 import type { Route } from "../../../shared/http/routes.ts";
 import { STREAM_TYPE } from "../../../shared/protocol/watch-stream.ts";
-import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import { PlainResponse } from "../plain-response.ts";
 import { KeyFeed, stepsToWrite } from "./key-feed.ts";
 import type { UnsentLines } from "./unsent-lines.ts";
@@ -110,7 +109,7 @@ class WatchStreams {
     waitMs: number,
     slot: WaitSlot,
   ): { feed: KeyFeed; stream: WatchStream } {
-    const feed = getOrAdd(this.#feeds, key, () => new KeyFeed(this.#context, key));
+    const feed = this.#feeds.getOrInsertComputed(key, () => new KeyFeed(this.#context, key));
     const stream = new WatchStream({
       waitMs,
       unsent: this.#unsent,

@@ -1,4 +1,3 @@
-import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import type { StateLine } from "./state-line.ts";
 
 /** The most bytes of long lines that may wait for their readers. */
@@ -33,7 +32,7 @@ export class UnsentLines {
       if (!this.#makeRoom(length)) return false;
       this.#bytes += length;
     }
-    getOrAdd(this.#holders, line, () => new Set()).add(holder);
+    this.#holders.getOrInsertComputed(line, () => new Set()).add(holder);
     return true;
   }
 

@@ -1,7 +1,6 @@
 import type { KeyPreview } from "../../../shared/http/observe/observe-reply.ts";
 import { MAX_EXPIRING_VALUE_BYTES } from "../../../shared/protocol/expiry.ts";
 import { keyTarget } from "../../../shared/protocol/key-target.ts";
-import { toBase64 } from "../../../shared/util/base64.ts";
 import type { PageResponse } from "../requests.ts";
 import { post } from "../requests.ts";
 import type { SeenNode } from "../seen-node.ts";
@@ -77,7 +76,14 @@ async function put(
   if (!expires && bytes > MAX_BATCH_VALUE_BYTES && !/^\.\.?$/.test(key))
     return await post(url + keyTarget(key, [`cas=${cas}`, `flags=${flags}`]), value, "PUT");
   const operation = expires
-    ? { putExpiring: key, base64: toBase64(new TextEncoder().encode(value)), flags, cas, expiresAt, expireIn }
+    ? {
+        putExpiring: key,
+        base64: new TextEncoder().encode(value).toBase64(),
+        flags,
+        cas,
+        expiresAt,
+        expireIn,
+      }
     : { put: key, value, flags, cas };
   // Remove the quotes around `flags` in the JSON text. The node expects a JSON number, but a JavaScript number would round a
   // 64-bit value.

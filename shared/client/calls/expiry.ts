@@ -5,7 +5,6 @@ import {
   MAX_EXPIRING_VALUE_BYTES,
   VALUE_TOO_LARGE,
 } from "../../protocol/expiry.ts";
-import { toBase64 } from "../../util/base64.ts";
 import { fieldsOf } from "../../util/json.ts";
 import { badInput } from "../errors.ts";
 import { bytesOf, isLongerThan, shown } from "./input.ts";
@@ -36,5 +35,5 @@ export function expiringValue(value: string | Uint8Array): { value: string } | {
     return { value };
   const bytes = bytesOf(value);
   if (bytes.length > MAX_EXPIRING_VALUE_BYTES) throw badInput("value-too-large", VALUE_TOO_LARGE, 413);
-  return { base64: toBase64(bytes) };
+  return { base64: bytes.toBase64() };
 }

@@ -47,7 +47,7 @@ export async function createSession(
 /** Hashes a client's idempotency key, so that a restricted token cannot choose the id of another token's former session. */
 async function sessionIdOfKey(key: string): Promise<string> {
   const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(key)), 0, 16);
-  const hex = Array.from(hash, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  const hex = hash.toHex();
   return hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
 }
 

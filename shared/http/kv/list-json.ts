@@ -1,5 +1,4 @@
 import type { StoredKey } from "../../store/keys/stored-key.ts";
-import { toBase64 } from "../../util/base64.ts";
 import { putBase64 } from "../../util/put-base64.ts";
 import { PIECE_LENGTH } from "../json-array.ts";
 import { jsonText } from "../reply.ts";
@@ -66,7 +65,7 @@ export class ListJson {
     const bytes = this.#bytes;
     let at = putAscii(bytes, this.length, ',"Value":"');
     if (value.length <= MAX_VALUE_BY_HAND) at = putBase64(this.#view, at, value);
-    else at += encoder.encodeInto(toBase64(value), bytes.subarray(at)).written;
+    else at += encoder.encodeInto(value.toBase64(), bytes.subarray(at)).written;
     at = putNumber(bytes, putAscii(bytes, at, '","Flags":'), row.flags);
     at = putNumber(bytes, putAscii(bytes, at, ',"CreateIndex":'), row.createRevision);
     at = putNumber(bytes, putAscii(bytes, at, ',"ModifyIndex":'), row.modifyRevision);

@@ -1,6 +1,5 @@
 import type { StoreChanges } from "../../store/key-space/store-changes.ts";
 import { changesOf } from "../../store/key-space/store-changes.ts";
-import { getOrAdd } from "../../util/get-or-add.ts";
 import type { HttpContext, RoutedRequest } from "../context.ts";
 import { parameter } from "../parameters.ts";
 import type { ChangesBody } from "./changes-body.ts";
@@ -76,7 +75,7 @@ export class ChangesReplies {
     if (revision === index) return { bytes: NO_CHANGES, index };
     // A read in progress ends with the state of a later moment than this one, so it is fresh enough to join.
     const name = `${revision} ${prefix}`;
-    return getOrAdd(this.#reads, name, () =>
+    return this.#reads.getOrInsertComputed(name, () =>
       new ChangesReader(context, changes, prefix).read(revision, () => this.#reads.delete(name)),
     );
   }

@@ -1,4 +1,3 @@
-import { getOrAdd } from "../../util/get-or-add.ts";
 import type { HttpContext } from "../context.ts";
 import { findOne, readReply } from "./answers.ts";
 import type { ReadIndexes } from "./consul-index.ts";
@@ -79,7 +78,7 @@ export class SharedAnswers {
     const { store, pacer } = context;
     const needed = store.lastChange;
     const text = JSON.stringify([asked.key, asked.form, asked.expiredUpTo]);
-    const question = getOrAdd(this.#questions, text, () => new Question(text));
+    const question = this.#questions.getOrInsertComputed(text, () => new Question(text));
     question.users++;
     try {
       await pacer.turn();

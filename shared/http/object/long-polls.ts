@@ -3,7 +3,6 @@ import { runnerOf } from "../../node/state-machine/kind.ts";
 import type { StateMachine } from "../../node/state-machine/state-machine.ts";
 import { remoteOf } from "../../programs/objects/remote.ts";
 import { POLL_MS } from "../../protocol/object-calls.ts";
-import { getOrAdd } from "../../util/get-or-add.ts";
 import { nextTurn } from "../../util/next-turn.ts";
 import type { WatchMessage } from "./method-answer.ts";
 
@@ -93,7 +92,7 @@ export class LongPolls {
       this.#due.delete(poll);
       const end = this.#waiting.get(poll)!;
       try {
-        const message = getOrAdd(messages, key, read);
+        const message = messages.getOrInsertComputed(key, read);
         if (message?.digest !== known) end(message);
       } catch {
         // End the poll without a result, because the state cannot be loaded. The client's next request gets the error.

@@ -1,7 +1,6 @@
 import type { RaftLiteError } from "../../errors.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { callOf } from "../../storage/entry.ts";
-import { getOrAdd } from "../../util/get-or-add.ts";
 import type { CommandOutcome, RequestOptions, StartWrite } from "../api.ts";
 import type { Uses } from "../context/node-context.ts";
 import type { WriteQueueLimits } from "../defaults.ts";
@@ -112,8 +111,9 @@ export class WriteQueue {
       this.#waiting.add(write);
       this.#count(write, 1);
       if (write.kind !== "small") this.#line.add(write);
-      if (connection !== undefined) getOrAdd(this.#ofConnections, connection, () => new Set()).add(write);
-      if (call !== undefined) getOrAdd(this.#ofCalls, call.id, () => new Set()).add(write);
+      if (connection !== undefined)
+        this.#ofConnections.getOrInsertComputed(connection, () => new Set()).add(write);
+      if (call !== undefined) this.#ofCalls.getOrInsertComputed(call.id, () => new Set()).add(write);
       this.#context.schedule();
     });
   }

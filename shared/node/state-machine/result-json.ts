@@ -1,5 +1,3 @@
-import { toBase64 } from "../../util/base64.ts";
-
 /**
  * A result as JSON. A Map becomes an array of pairs, a Set an array, a Uint8Array base64, a bigint a string of digits and
  * a Date its ISO text.
@@ -11,5 +9,5 @@ export function resultToJson(result: unknown): string | undefined {
 function jsonForm(_name: string, value: unknown): unknown {
   if (typeof value === "bigint") return String(value);
   if (value instanceof Map || value instanceof Set) return [...value];
-  return value instanceof Uint8Array ? toBase64(value) : value;
+  return value instanceof Uint8Array ? value.toBase64() : value;
 }

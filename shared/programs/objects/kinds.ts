@@ -1,4 +1,4 @@
-import { fromBase64, toBase64 } from "../../util/base64.ts";
+import { fromBase64 } from "../../util/base64.ts";
 import { joinBytes } from "../../util/join-bytes.ts";
 import { NativeDate, prototypeOf } from "../../util/prototype-of.ts";
 
@@ -80,7 +80,7 @@ export function itemsOf(kind: Kind, live: object): unknown[] {
   } else if (kind === BYTES) {
     const bytes = live as Uint8Array;
     for (let at = 0; at < bytes.length; at += CHUNK_BYTES)
-      items.push(toBase64(bytes.subarray(at, at + CHUNK_BYTES)));
+      items.push(bytes.subarray(at, at + CHUNK_BYTES).toBase64());
   } else {
     return [...(live as Iterable<unknown>)];
   }

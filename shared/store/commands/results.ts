@@ -1,5 +1,3 @@
-import { toBase64 } from "../../util/base64.ts";
-
 /** SET: "OK". DEL: the number of deleted keys. CAS: whether the old value matched. GET: the value, or null. */
 export type CommandResult = "OK" | 0 | 1 | boolean | ShownValue | null;
 
@@ -33,6 +31,6 @@ export function showValue(value: Uint8Array): ShownValue {
   try {
     return decoder.decode(value);
   } catch {
-    return { base64: toBase64(value) };
+    return { base64: value.toBase64() };
   }
 }

@@ -1,4 +1,3 @@
-import { getOrAdd } from "../../util/get-or-add.ts";
 import { valueEntry } from "../keys/key-extra.ts";
 import type { KeyState, KeyValue } from "../keys/key-state.ts";
 
@@ -26,7 +25,7 @@ export class PageCursor {
   readonly #values = new Map<number, Map<number, Uint8Array>>();
 
   keep(state: KeyState, value: Uint8Array): void {
-    getOrAdd(this.#values, valueEntry(state), () => new Map()).set(state.valueOffset, value);
+    this.#values.getOrInsertComputed(valueEntry(state), () => new Map()).set(state.valueOffset, value);
   }
 
   /** Adds the value if it was read ahead. It is copied, or a slow response would hold all the values in memory. */

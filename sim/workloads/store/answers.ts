@@ -1,4 +1,3 @@
-import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import type { ReadCall, StoreCall, WriteCall } from "./operation.ts";
 import { describeCall, isAnsweredRead, isUnder, isWrite } from "./operation.ts";
 
@@ -66,7 +65,7 @@ function refuteIndexes(reads: readonly ReadCall[]): string | null {
     for (const key of keys) {
       if (!isUnder(call.operation.target, key)) continue;
       const value = items.find((item) => item.key === key)?.value ?? null;
-      const other = getOrAdd(known, `${index} ${key}`, () => ({ value, call }));
+      const other = known.getOrInsertComputed(`${index} ${key}`, () => ({ value, call }));
       if (other.value !== value) return `${describeCall(call)}; but ${describeCall(other.call)}`;
     }
   }

@@ -1,4 +1,3 @@
-import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import type { Call } from "../../checkers/linearizability.ts";
 import type { StoreObject } from "./objects.ts";
 import type { KeyTarget, ReadAnswer, StoreAnswer, StoreCall, WriteCall, WriteStep } from "./operation.ts";
@@ -131,7 +130,9 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
   }
 
   function numberOf(key: string, value: string): number {
-    return getOrAdd(numbers, nameOf(key, value), () => addValue(value, revisions.ofValue(key, value)));
+    return numbers.getOrInsertComputed(nameOf(key, value), () =>
+      addValue(value, revisions.ofValue(key, value)),
+    );
   }
 
   function addValue(text: string, revision: number | null): number {

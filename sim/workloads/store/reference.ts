@@ -1,7 +1,6 @@
 import type { Operation } from "../../../shared/store/commands/operations.ts";
 import type { BatchResult, OperationResult } from "../../../shared/store/commands/results.ts";
 import { compareBytes } from "../../../shared/store/keys/keys.ts";
-import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 
 interface ReferenceValue {
   readonly value: Uint8Array;
@@ -180,7 +179,7 @@ export class ReferenceStore {
 
   #commit(revision: number): void {
     for (const [key, stored] of this.#staged)
-      getOrAdd(this.#versions, key, () => []).push({ revision, stored });
+      this.#versions.getOrInsertComputed(key, () => []).push({ revision, stored });
     if (this.#staged.size > 0) this.#revisions.push(revision);
     this.#staged.clear();
   }

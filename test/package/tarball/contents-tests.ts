@@ -2,7 +2,6 @@ import { globSync, readFileSync, statSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { expect, test } from "vitest";
 import { importsOf } from "../../../scripts/imports.ts";
-import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import { START_SCRIPT_PATH } from "../../support/class-guide.ts";
 import { CHECKOUT } from "../../support/process/sandbox.ts";
 import type { Project } from "./project.ts";
@@ -24,7 +23,7 @@ export function testContents(project: () => Project): void {
   const read = (file: string) => readFileSync(join(installed(), file), "utf8");
   // Cache the imports, because the chunks of the AWS SDK are slow to parse.
   const parsed = new Map<string, string[]>();
-  const imports = (file: string) => getOrAdd(parsed, file, () => importedFiles(file, read(file)));
+  const imports = (file: string) => parsed.getOrInsertComputed(file, () => importedFiles(file, read(file)));
   const files = () =>
     globSync("**/*", { cwd: installed() })
       .map((file) => file.split(sep).join("/"))

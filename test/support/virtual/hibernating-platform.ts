@@ -2,7 +2,6 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { createHash, randomUUID } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, onTestFinished, vi } from "vitest";
-import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
 import { Random } from "../../../sim/random.ts";
 import { SEED } from "../seed.ts";
@@ -203,7 +202,7 @@ export class HibernatingPlatform {
   }
 
   #objectOf(name: string): StoredObject {
-    return getOrAdd(this.#objects, name, () => ({
+    return this.#objects.getOrInsertComputed(name, () => ({
       name,
       database: new CrashingStorage(),
       values: new Map(),

@@ -1,6 +1,5 @@
 import { createHash } from "node:crypto";
 import { expect, onTestFinished, vi } from "vitest";
-import { getOrAdd } from "../../../shared/util/get-or-add.ts";
 import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
 import { Random } from "../../../sim/random.ts";
 import { SEED } from "../seed.ts";
@@ -94,7 +93,7 @@ export class VirtualPlatform {
     if (from === "Worker") this.calls.push(`${to} ${method}`);
     const sent = method === "fetch" ? args : structuredClone(args);
     await travel();
-    const { instance, gates } = getOrAdd(this.#objects, name, () => this.#create(name));
+    const { instance, gates } = this.#objects.getOrInsertComputed(name, () => this.#create(name));
     await Promise.all(gates);
     try {
       return await instance[method]!(...sent);

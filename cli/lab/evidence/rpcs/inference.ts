@@ -1,5 +1,4 @@
 import type { RoleName } from "../../../../shared/raft/types.ts";
-import { getOrAdd } from "../../../../shared/util/get-or-add.ts";
 import type { LabEntry } from "../entry.ts";
 import { isCommand, isNoOp } from "../entry.ts";
 import { LabViolation } from "../rules.ts";
@@ -79,7 +78,11 @@ export class Inference {
 
   /** Registers a write that the lab is about to send. */
   expect(command: string): void {
-    getOrAdd(this.#commands, command, () => ({ term: null, holders: new Set<string>(), hasCopy: false }));
+    this.#commands.getOrInsertComputed(command, () => ({
+      term: null,
+      holders: new Set<string>(),
+      hasCopy: false,
+    }));
   }
 
   took(id: string, command: string): void {
@@ -245,7 +248,7 @@ export class Inference {
   }
 
   #node(id: string): InferredNode {
-    return getOrAdd(this.#nodes, id, () => ({
+    return this.#nodes.getOrInsertComputed(id, () => ({
       role: "Follower",
       term: null,
       heardMs: -1,

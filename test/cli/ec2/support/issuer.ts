@@ -1,6 +1,5 @@
 import type { Issued, Issuer } from "../../../../cli/certs/issue.ts";
 import { createCa, issueCertificate } from "../../../../cli/certs/issue.ts";
-import { getOrAdd } from "../../../../shared/util/get-or-add.ts";
 import type { VirtualClock } from "./virtual-clock.ts";
 
 const made = new Map<string, Promise<Issued>>();
@@ -12,7 +11,7 @@ const made = new Map<string, Promise<Issued>>();
 export function sharedIssuer(clock: VirtualClock): Issuer {
   let count = 0;
   const once = (key: unknown, make: () => Promise<Issued>) =>
-    clock.holdFor(getOrAdd(made, JSON.stringify(key), make));
+    clock.holdFor(made.getOrInsertComputed(JSON.stringify(key), make));
   return {
     createCa: () => once(count++, createCa),
     issueCertificate: (...request) =>

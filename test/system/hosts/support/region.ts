@@ -3,7 +3,6 @@ import { createServer } from "node:http";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { deserialize, serialize } from "node:v8";
-import { getOrAdd } from "../../../../shared/util/get-or-add.ts";
 import type { Instance } from "../../../cli/ec2/support/ec2-instance.ts";
 import type { Answered } from "../../../cli/ec2/support/fake-cloud.ts";
 import { FakeCloud } from "../../../cli/ec2/support/fake-cloud.ts";
@@ -144,7 +143,7 @@ export class Region {
   }
 
   async #launch(instance: Instance): Promise<Host> {
-    const networkInterface = await getOrAdd(this.#interfaces, instance.interfaceId, () =>
+    const networkInterface = await this.#interfaces.getOrInsertComputed(instance.interfaceId, () =>
       this.#connect(instance.interfaceId),
     );
     const host = await Host.boot(this.#sandbox, instance.id, networkInterface, this.files);
@@ -153,7 +152,7 @@ export class Region {
         ({ attachment }) => attachment?.instanceId === instance.id && attachment.device === "/dev/sdf",
       ),
     );
-    await host.attach(await getOrAdd(this.#volumes, id, () => Volume.create(this.#sandbox, id)));
+    await host.attach(await this.#volumes.getOrInsertComputed(id, () => Volume.create(this.#sandbox, id)));
     instance.console = (await host.firstStart(instance.userData)).output;
     return host;
   }
