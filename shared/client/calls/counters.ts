@@ -81,8 +81,7 @@ export class Counters {
     // The calls that a failure concerns. What the read finds may be older than a call that arrives during it.
     let calls = waiting.remaining();
     try {
-      const [stored] = (await waiting.send(calls, getCall(key))).rows;
-      const entry = usableEntry(caller, stored);
+      const entry = usableEntry((await waiting.send(calls, getCall(key))).rows[0]);
       let count = entry === null ? 0 : countOf(entry);
       const numbers = new Map<Increment, number>();
       for (const call of waiting.remaining()) {
@@ -95,7 +94,7 @@ export class Counters {
       }
       calls = [...numbers.keys()];
       if (calls.length === 0) return;
-      const cas = stored?.modifyIndex ?? 0;
+      const cas = entry?.modifyIndex ?? 0;
       const kept = entry && { flags: entry.exactFlags, expiresAtMs: entry.expiresAt?.getTime() };
       const put = { put: key, value: String(count), cas, ...(kept ?? { expireInMs: calls[0]!.expireInMs }) };
       const { ok, modifyIndex } = await waiting.send(calls, writeCall(put)).catch(rethrowWriteError);

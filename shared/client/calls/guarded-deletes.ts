@@ -1,11 +1,10 @@
 import { isCount } from "../../util/json.ts";
 import { badInput, ClientError } from "../errors.ts";
 import type { ClientCall } from "../transport/perform.ts";
-import { getCall } from "./reads.ts";
 import type { TxnOperation, TxnResult } from "./txn.ts";
 import { MAX_OPERATIONS, txnCall } from "./txn.ts";
-import type { BatchResult, DeleteOperation, Operation, WriteResult } from "./writes.ts";
-import { batchCall, isGuardedDelete, isPut, MAX_BATCH_OPERATIONS } from "./writes.ts";
+import type { BatchResult, Operation } from "./writes.ts";
+import { batchCall, isGuardedDelete, MAX_BATCH_OPERATIONS } from "./writes.ts";
 
 /**
  * Runs batches and transactions so that a guarded delete of a missing key rolls them back. A node lets such a delete succeed, as
@@ -47,41 +46,8 @@ export async function runAtomicBatch(
   const [sent, positions] = expand(operations, "bad-batch", MAX_BATCH_OPERATIONS, (one): Operation[] =>
     isGuardedDelete(one) ? [{ put: one.delete, value: "", cas: one.cas }, { delete: one.delete }] : [one],
   );
-  try {
-    const { ok, results } = await perform(batchCall(sent, true)).catch(atPositions(positions));
-    return { ok, results: results.filter((_, at) => positions[at] !== positions[at - 1]) };
-  } catch (error) {
-    const isFull = error instanceof ClientError && error.status === 507 && error.outcome === "none";
-    if (!isFull || operations.some(isPut) || sent.length > MAX_OPERATIONS) throw error;
-    return await deleteInTxn(perform, operations as readonly DeleteOperation[]);
-  }
-}
-
-/** For a node of 0.12 with a full disk, which refuses even a put that is deleted at once, but accepts a transaction's check. */
-async function deleteInTxn(perform: Perform, operations: readonly DeleteOperation[]): Promise<BatchResult> {
-  let changedAt = 0;
-  const { ok, errors } = await runTxn(
-    (call) =>
-      perform({
-        ...call,
-        read(reply) {
-          changedAt = Number(reply.headers.get("x-consul-index"));
-          return call.read(reply);
-        },
-      }),
-    operations.map(({ delete: key, cas: index, recurse }) =>
-      index === undefined
-        ? { verb: recurse ? "delete-tree" : "delete", key }
-        : { verb: "delete-cas", key, index },
-    ),
-  );
-  const results = operations.map(async ({ delete: key, recurse }, at): Promise<WriteResult> => {
-    if (ok) return { ok, modifyIndex: changedAt };
-    const entry = recurse ? undefined : (await perform(getCall(key))).rows[0];
-    const code = errors.some(({ operation }) => operation === at) ? "cas-failed" : "rolled-back";
-    return { ok, modifyIndex: entry?.modifyIndex ?? 0, code };
-  });
-  return { ok, results: await Promise.all(results) };
+  const { ok, results } = await perform(batchCall(sent, true)).catch(atPositions(positions));
+  return { ok, results: results.filter((_, at) => positions[at] !== positions[at - 1]) };
 }
 
 /** Returns the operations to send, and for each of them the position of the caller's operation. */

@@ -16,7 +16,7 @@ export async function take(
 ): Promise<Entry | null> {
   const endsAt = performance.now() + caller.timeoutMs;
   for (;;) {
-    const entry = usableEntry(caller, (await perform(inTime(), getCall(key), signal)).rows[0]);
+    const entry = usableEntry((await perform(inTime(), getCall(key), signal)).rows[0]);
     if (entry === null) return null;
     const call = writeCall({ delete: key, cas: entry.modifyIndex });
     if ((await perform(inTime(), call, signal).catch(rethrowWriteError)).ok) return entry;
@@ -29,12 +29,9 @@ export async function take(
   }
 }
 
-/**
- * Returns null for a key that is missing or has expired: a node of 0.12 returns an expired key until it has deleted it. Throws
- * ClientError `bad-key` if a session holds the key.
- */
-export function usableEntry({ nodes }: Caller, entry: Entry | undefined): Entry | null {
-  if (entry === undefined || (entry.expiresAt && entry.expiresAt.getTime() <= nodes.logTime())) return null;
+/** Returns null for a missing key. Throws ClientError `bad-key` if a session holds the key. */
+export function usableEntry(entry: Entry | undefined): Entry | null {
+  if (entry === undefined) return null;
   if (entry.session === null) return entry;
   const message = `the key ${JSON.stringify(entry.key)} belongs to a held lock or a registration; store data under another key`;
   throw badInput("bad-key", message);

@@ -194,20 +194,15 @@ test("both refuse another client's lock", async () => {
   await get(lock.release());
 });
 
-test("both treat a key that a node returns past its expiry as missing, by the cluster's clock once they know it", async () => {
-  const { client, other, get, link, send, wall } = await start();
+test("both treat an expired key as missing, by the cluster's clock alone", async () => {
+  const { client, other, get, world, wall } = await start();
   await get(other.put("n", "5", { expireInMs: 60_000, flags: 7 }));
+  await get(other.put("code", "4711", { expireInMs: 60_000 }));
   wall.aheadMs += 120_000;
-  expect(await get(client.take("n"))).toBeNull();
-  await get(client.put("any", "write"));
   expect(await get(client.increment("n"))).toBe(6);
 
-  // Like a node of 0.12 that has not yet deleted the key.
-  link.send = async (request) => {
-    const response = await send(request);
-    return new Response((await response.text()).replace(/"ExpiresAt":\d+/, '"ExpiresAt":1'), response);
-  };
-  expect([await get(client.take("n")), await get(client.increment("n"))]).toEqual([null, 1]);
+  await world.run(60_000);
+  expect([await get(client.take("code")), await get(client.increment("n"))]).toEqual([null, 1]);
   const entry = (await get(other.get("n")))!;
   expect([entry.text(), entry.flags, entry.expiresAt]).toEqual(["1", 0, undefined]);
 });

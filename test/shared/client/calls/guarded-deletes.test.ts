@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import type { Client } from "../../../../shared/client/client.ts";
 import { twoClients } from "../lock/support.ts";
-import { json } from "../support.ts";
 
 const MISSING = { ok: false, modifyIndex: 0, code: "cas-failed" };
 
@@ -101,19 +100,14 @@ test("guarded deletes that exceed the limit are refused with the reason", async 
   await expect(client.txn(operations)).rejects.toThrow("counts as two");
 });
 
-test.for(["0.13", "0.12"])("guarded deletes work on a full disk of release %s", async (release) => {
-  const { client, get, index, keys, world, link, send, asked } = await stage();
+test("guarded deletes work on a full disk", async () => {
+  const { client, get, index, keys, world } = await stage();
   const machine = world.leader;
   machine.crash();
   machine.disk = { used: 9.5e9, quota: 1e10, free: 5e10 };
   await machine.start();
   await world.run(500);
   await expect(get(client.put("a", "", { cas: index }))).rejects.toMatchObject({ code: "storage-full" });
-  if (release === "0.12")
-    link.send = async (request) =>
-      (await request.clone().text()).includes('"put"')
-        ? json({ code: "storage-full", outcome: "none" }, 507)
-        : await send(request);
   const both = (key: string): ReturnType<Client["batch"]> =>
     get(
       client.batch(
@@ -128,7 +122,6 @@ test.for(["0.13", "0.12"])("guarded deletes work on a full disk of release %s", 
   const done = await both("b");
   const modifyIndex = world.leader.store.lastChange;
   expect(done).toEqual({ ok: true, results: Array(2).fill({ ok: true, modifyIndex }) });
-  expect(asked.includes("A PUT /v1/txn")).toBe(release === "0.12");
   expect((await get(client.txn([{ verb: "delete-cas", key: "c", index }]))).ok).toBe(true);
   expect(await keys()).toEqual([]);
 });
