@@ -13,14 +13,11 @@ export const PEER_PROTOCOL = "raft-lite-exchange/1";
 
 /**
  * A header of the upgrade's response: how many RPCs may be in flight on the stream. Replies come in the order of the RPCs.
- * Earlier releases send no such header, and take one RPC at a time.
+ * Release 0.13 sends one RPC at a time without it.
  */
 export const PIPELINE_HEADER = "raft-lite-pipeline";
 
-/**
- * The header with which both sides of an upgrade agree that the server sends progress receipts. Earlier releases omit it,
- * and neither send nor get receipts.
- */
+/** A header of the upgrade and of its response. Release 0.13 neither sends nor expects progress receipts without it. */
 export const RECEIPTS_HEADER = "raft-lite-receipts";
 
 /**

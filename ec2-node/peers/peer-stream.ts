@@ -11,7 +11,6 @@ import {
   encodeFrame,
   PEER_PROTOCOL,
   PeerFrameReader,
-  PIPELINE_HEADER,
   RECEIPT_STATUS,
   RECEIPTS_HEADER,
 } from "./peer-frames.ts";
@@ -31,18 +30,13 @@ interface StreamRpc {
   resolve(reply: TransportReply): void;
   reject(error: TransportError): void;
   readonly timeoutMs: number;
-  readonly bytes: number;
-  /** The stream offset at which the RPC's frame ends, or 0 if the stream has no send window. */
+  /** The stream offset at which the RPC's frame ends. */
   readonly end: number;
 }
 
 /** A connection whose upgrade has succeeded. */
 export interface UpgradedSocket {
   readonly socket: Socket;
-  /** The peer accepts several RPCs in flight on this connection. */
-  readonly pipelines: boolean;
-  /** The peer reports how much of a large RPC has arrived. */
-  readonly sendsReceipts: boolean;
   /** How long this process has waited for the connection and its upgrade. */
   readonly openMs: number;
 }
@@ -55,13 +49,12 @@ export interface UpgradedSocket {
  * An RPC times out if the peer sends nothing for the whole timeout: no progress receipt, and no byte of a reply.
  */
 export class PeerStream {
-  readonly pipelines: boolean;
   readonly #socket: Socket;
   readonly #address: string;
   readonly #hooks: StreamHooks;
   readonly #answering: AnsweringPeers;
-  /** The flow control for large frames. Null if the peer sends no receipts, in which case frames are written at once. */
-  readonly #window: SendWindow | null;
+  /** The flow control for large frames. */
+  readonly #window: SendWindow;
   /** The RPCs in flight, oldest first. */
   readonly #rpcs: StreamRpc[] = [];
   /** When the oldest RPC began to wait, or last made progress, by `performance.now()`. */
@@ -75,20 +68,19 @@ export class PeerStream {
   #failure: TransportError | null = null;
 
   constructor(
-    { socket, pipelines, sendsReceipts, openMs }: UpgradedSocket,
+    { socket, openMs }: UpgradedSocket,
     address: string,
     answering: AnsweringPeers,
     hooks: StreamHooks,
   ) {
-    this.pipelines = pipelines;
     this.#socket = socket;
     this.#address = address;
     this.#hooks = hooks;
     this.#answering = answering;
-    this.#window = sendsReceipts ? new SendWindow((bytes) => socket.write(bytes), openMs) : null;
+    this.#window = new SendWindow((bytes) => socket.write(bytes), openMs);
     const reader = new PeerFrameReader(REPLY_LIMIT_BYTES, {
       frame: (status, body) => {
-        if (status === RECEIPT_STATUS && sendsReceipts) this.#window?.confirm(Number(body) || 0, "receipt");
+        if (status === RECEIPT_STATUS) this.#window.confirm(Number(body) || 0, "receipt");
         else this.#finish(status, body);
       },
       badText: () => this.#fail("broken", "the reply is not UTF-8"),
@@ -105,17 +97,15 @@ export class PeerStream {
 
   /** Whether an RPC may be made now. */
   get hasRoom(): boolean {
-    return this.#rpcs.length < (this.pipelines ? MAX_PIPELINED_RPCS : 1);
+    return this.#rpcs.length < MAX_PIPELINED_RPCS;
   }
 
   /** Sends an RPC. Rejects with a TransportError. If one RPC fails, all RPCs in flight on the stream fail. */
   post(body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== null) throw this.#failure;
-      const frame = encodeFrame(0, body);
-      const rpc = { resolve, reject, timeoutMs, bytes: frame.length, end: this.#window?.add(frame) ?? 0 };
+      const rpc = { resolve, reject, timeoutMs, end: this.#window.add(encodeFrame(0, body)) };
       if (this.#rpcs.push(rpc) === 1) this.#awaitReply(timeoutMs);
-      if (this.#window === null) this.#socket.write(frame);
     });
   }
 
@@ -134,9 +124,7 @@ export class PeerStream {
     this.#timer = null;
     const [rpc] = this.#rpcs;
     if (rpc === undefined) return;
-    let leftMs = this.#movedAt + rpc.timeoutMs - performance.now();
-    if (leftMs <= 0 && this.#window === null)
-      leftMs = this.#answering.extraMs(this.#address, rpc.bytes, this.#movedAt);
+    const leftMs = this.#movedAt + rpc.timeoutMs - performance.now();
     if (leftMs > 0) this.#arm(leftMs);
     else this.#fail("timeout", `no reply within ${rpc.timeoutMs} ms`);
   };
@@ -153,7 +141,7 @@ export class PeerStream {
     }
     rpc.resolve({ status, body });
     this.#answering.record(this.#address);
-    this.#window?.confirm(rpc.end, "reply");
+    this.#window.confirm(rpc.end, "reply");
     const [next] = this.#rpcs;
     if (next === undefined) this.#hooks.onIdle(this);
     else this.#awaitReply(next.timeoutMs);
@@ -216,11 +204,9 @@ export function openStream(
         onAccepted?.();
       }),
     );
-    upgrade.on("upgrade", (reply, socket) => {
-      const pipelines = Number(reply.headers[PIPELINE_HEADER]) >= MAX_PIPELINED_RPCS;
-      const sendsReceipts = RECEIPTS_HEADER in reply.headers;
-      resolve({ socket: socket as Socket, pipelines, sendsReceipts, openMs: processClock.idle() - idleAt });
-    });
+    upgrade.on("upgrade", (_reply, socket) =>
+      resolve({ socket: socket as Socket, openMs: processClock.idle() - idleAt }),
+    );
     upgrade.on("response", (reply) => {
       resolve("plain");
       reply.destroy();

@@ -39,7 +39,8 @@ const UPGRADED = [
   "connection: upgrade",
   `upgrade: ${PEER_PROTOCOL}`,
   `${PIPELINE_HEADER}: ${MAX_PIPELINED_RPCS}`,
-  "",
+  `${RECEIPTS_HEADER}: 1`,
+  "\r\n",
 ].join("\r\n");
 
 /** An RPC whose reply has not been written. `isLast`: the stream ends after this reply. */
@@ -55,8 +56,6 @@ export class PeerStreamsIn {
   readonly #guard: Guard;
   /** The authorization header with which each connection was opened. */
   readonly #shown = new WeakMap<Socket, string>();
-  /** The connections whose senders have asked for progress receipts, which report how much of a large RPC has arrived. */
-  readonly #wantReceipts = new WeakSet<Socket>();
   #closed = false;
 
   constructor(options: PeerStreamsInOptions) {
@@ -69,7 +68,6 @@ export class PeerStreamsIn {
     if (request.headers.upgrade?.toLowerCase() !== PEER_PROTOCOL) return false;
     if (request.method !== "GET" || request.url !== "/raft") return false;
     this.#shown.set(request.socket, request.headers.authorization ?? "");
-    if (RECEIPTS_HEADER in request.headers) this.#wantReceipts.add(request.socket);
     return this.#knowsSecret(request.socket);
   }
 
@@ -143,12 +141,11 @@ export class PeerStreamsIn {
       badText: refuse,
       tooLarge: () => refuse(bodyTooLarge(RAFT_BODY_LIMIT_BYTES)),
     });
-    const wantsReceipts = this.#wantReceipts.has(socket);
     let bytesRead = 0;
     let isReceiptDue = false;
     const writeReceipt = () => {
       isReceiptDue = false;
-      if (wantsReceipts && reader.isMidFrame && socket.writable && !socket.writableNeedDrain)
+      if (reader.isMidFrame && socket.writable && !socket.writableNeedDrain)
         socket.write(encodeFrame(RECEIPT_STATUS, String(bytesRead)));
     };
     const read = (chunk: Buffer) => {
@@ -156,7 +153,7 @@ export class PeerStreamsIn {
       reader.push(chunk);
       if (!reader.isMidFrame) return;
       timer = timer?.refresh() ?? setTimeout(() => socket.destroy(), FRAME_SILENCE_MS);
-      if (!wantsReceipts || isReceiptDue) return;
+      if (isReceiptDue) return;
       // The progress receipt is deferred, so that one receipt covers all chunks that have arrived together.
       isReceiptDue = true;
       setImmediate(writeReceipt);
@@ -170,7 +167,7 @@ export class PeerStreamsIn {
       clearTimeout(timer);
       this.#open.delete(socket);
     });
-    socket.write(`${UPGRADED}${wantsReceipts ? `${RECEIPTS_HEADER}: 1\r\n` : ""}\r\n`);
+    socket.write(UPGRADED);
     if (head.length > 0) read(head);
   }
 

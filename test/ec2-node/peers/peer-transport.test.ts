@@ -435,20 +435,6 @@ describe("a peer stream", () => {
       await vi.advanceTimersByTimeAsync(1);
       expect(failed.mock.calls).toMatchObject([[{ failure: "timeout" }]]);
     });
-
-    test("RPCs are not pipelined to a peer that does not announce support for pipelining", async () => {
-      const url = await harness.tcp((socket) => {
-        socket.once("data", () => {
-          socket.write(`HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: ${PEER_PROTOCOL}\r\n\r\n`);
-          socket.on("data", () => socket.write(encodeFrame(200, "")));
-        });
-      });
-      const transport = harness.transport();
-      await transport.post(url, "", LONG_MS);
-      const rpc = transport.post(url, "", LONG_MS, "entries");
-      expect(transport.pipelines(url, "entries")).toBe(false);
-      await rpc;
-    });
   });
 
   describe("wire format", () => {

@@ -5,7 +5,6 @@ import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { TestContext } from "vitest";
 import { describe, test } from "vitest";
-import { RECEIPTS_HEADER } from "../../../ec2-node/peers/peer-frames.ts";
 import { PeerStreamsIn } from "../../../ec2-node/peers/peer-streams-in.ts";
 import { PeerTransport } from "../../../ec2-node/peers/peer-transport.ts";
 import { Throttle } from "../../support/process/throttle.ts";
@@ -15,7 +14,7 @@ const LONG_MS = 30_000;
 /** A body that takes at least two seconds to cross the slow link. */
 const LARGE = "x".repeat(500_000);
 
-type Kind = "a stream" | "a stream of an earlier release" | "plain HTTP";
+type Kind = "a stream" | "plain HTTP";
 
 /** Starts a peer behind a 2 Mbit/s link. It responds to each RPC with the length of the request body. */
 async function slowPeer(kind: Kind, { onTestFinished }: TestContext) {
@@ -32,7 +31,6 @@ async function slowPeer(kind: Kind, { onTestFinished }: TestContext) {
   });
   if (kind !== "plain HTTP") {
     server.on("upgrade", (request, socket, head) => {
-      if (kind !== "a stream") delete request.headers[RECEIPTS_HEADER];
       if (streams.accepts(request)) streams.take(socket as Socket, head);
     });
   }
@@ -66,7 +64,7 @@ describe.concurrent("over a slow link", () => {
     context.expect(link.accepted).toBeLessThan(20_000);
   });
 
-  for (const kind of ["a stream", "a stream of an earlier release", "plain HTTP"] as const) {
+  for (const kind of ["a stream", "plain HTTP"] as const) {
     test(`the transport knows whether it gets receipts over ${kind}`, async (context) => {
       const { transport, url } = await slowPeer(kind, context);
       context.expect(transport.getsReceipts(url)).toBe(kind === "a stream");
@@ -81,29 +79,27 @@ describe.concurrent("over a slow link", () => {
     await Promise.all(busy);
   });
 
-  for (const kind of ["a stream of an earlier release", "plain HTTP"] as const) {
-    test(`on ${kind}, a large RPC does not time out while the peer answers other RPCs`, {
-      tags: "long",
-    }, async (context) => {
-      const { transport, link, url } = await slowPeer(kind, context);
-      link.bytesPerMs = 0;
-      // The small RPC is first in the link's queue, and its response arrives after the large RPC has begun.
-      const before = link.accepted;
-      const small = transport.post(url, "", LONG_MS);
-      while (link.accepted === before) await sleep(1);
-      const large = transport.post(url, LARGE, TIMEOUT_MS);
-      link.bytesPerMs = 250;
-      await small;
-      // Speed the link up after the wait, because no further response will extend the large RPC's timeout.
-      await sleep(TIMEOUT_MS + 100);
-      link.bytesPerMs = LARGE.length;
-      context.expect((await large).body).toBe("500000");
-    });
+  test("on plain HTTP, a large RPC does not time out while the peer answers other RPCs", {
+    tags: "long",
+  }, async (context) => {
+    const { transport, link, url } = await slowPeer("plain HTTP", context);
+    link.bytesPerMs = 0;
+    // The small RPC is first in the link's queue, and its response arrives after the large RPC has begun.
+    const before = link.accepted;
+    const small = transport.post(url, "", LONG_MS);
+    while (link.accepted === before) await sleep(1);
+    const large = transport.post(url, LARGE, TIMEOUT_MS);
+    link.bytesPerMs = 250;
+    await small;
+    // Speed the link up after the wait, because no further response will extend the large RPC's timeout.
+    await sleep(TIMEOUT_MS + 100);
+    link.bytesPerMs = LARGE.length;
+    context.expect((await large).body).toBe("500000");
+  });
 
-    test(`on ${kind}, a large RPC to an unresponsive peer times out`, async (context) => {
-      const { transport, link, url } = await slowPeer(kind, context);
-      link.bytesPerMs = 0;
-      await context.expect(transport.post(url, LARGE, 100)).rejects.toMatchObject({ failure: "timeout" });
-    });
-  }
+  test("on plain HTTP, a large RPC to an unresponsive peer times out", async (context) => {
+    const { transport, link, url } = await slowPeer("plain HTTP", context);
+    link.bytesPerMs = 0;
+    await context.expect(transport.post(url, LARGE, 100)).rejects.toMatchObject({ failure: "timeout" });
+  });
 });
