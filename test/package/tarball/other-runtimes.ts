@@ -26,7 +26,7 @@ export const BUN: Runtime = {
 
 export const DENO: Runtime = {
   name: "Deno",
-  spec: "deno@2.9.10",
+  spec: "deno@2.9.11",
   executable: "@deno/*/deno",
   words: ["run", "-A", "--cached-only"],
   env: { DENO_NO_UPDATE_CHECK: "1" },

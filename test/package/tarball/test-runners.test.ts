@@ -12,7 +12,7 @@ import { COMMONJS_ENTRIES, pack, run } from "./project.ts";
 const JEST_TOOLS = [
   "jest@30.5.2",
   "jest-environment-jsdom@30.5.2",
-  "@types/jest@30.0.0",
+  "@types/jest@30.0.1",
   "@types/node@26.6.13",
   "typescript@5.7.3",
 ];
