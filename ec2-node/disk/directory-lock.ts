@@ -27,24 +27,21 @@ const deno = (globalThis as { Deno?: { openSync(path: string): DenoFile } }).Den
 export function lockDirectory(directory: string, platform = process.platform): () => void {
   // Windows needs no directory lock, because SQLite's lock there is tied to SQLite's own file handle.
   if (platform === "win32") return () => undefined;
-  const undo: (() => void)[] = [];
-  const unlock = (): void => {
-    for (const step of undo.splice(0).reverse()) step();
-  };
+  const locks = new DisposableStack();
   try {
     const fd = platform === "darwin" && deno === undefined ? openLocked(directory) : openSync(directory, "r");
-    undo.push(() => closeSync(fd));
+    locks.defer(() => closeSync(fd));
     if (deno !== undefined) {
       // Use Deno's built-in flock(2), because Deno does not pass the descriptor to a child process such as flock(1).
       const file = deno.openSync(directory);
-      undo.push(() => file.close());
+      locks.defer(() => file.close());
       if (file.tryLockSync?.(true) === false) throw directoryInUse(directory);
     } else if (platform === "linux" && isFlockRefused(fd)) throw directoryInUse(directory);
     const server = platform === "linux" ? bindInode(directory, fd) : null;
-    undo.push(() => server?.close());
-    return unlock;
+    locks.defer(() => server?.close());
+    return () => locks.dispose();
   } catch (error) {
-    unlock();
+    locks.dispose();
     throw explainError(error, directory);
   }
 }

@@ -206,7 +206,7 @@ export class RecordedLog {
   }
 
   #isCommittedBy(term: Term, index: LogIndex): boolean {
-    return [...this.#commits.values()].some((claim) => claim.term <= term && claim.index >= index);
+    return this.#commits.values().some((claim) => claim.term <= term && claim.index >= index);
   }
 
   /** Checks that each leader has all entries that were committed in earlier terms. */

@@ -10,10 +10,9 @@ const queues = new WeakMap<object, Defer>();
  * So two loops with a zero timer each would stop it: one of the two timers is always pending.
  */
 export function turnQueueOf(storage: object): Defer {
-  let defer = queues.get(storage);
-  if (defer === undefined) {
+  return queues.getOrInsertComputed(storage, () => {
     let turn: Promise<void> | null = null;
-    defer = (task) => {
+    return (task) => {
       turn ??= new Promise((resolve) =>
         nextTurn(() => {
           turn = null;
@@ -22,7 +21,5 @@ export function turnQueueOf(storage: object): Defer {
       );
       void turn.then(task);
     };
-    queues.set(storage, defer);
-  }
-  return defer;
+  });
 }

@@ -20,7 +20,7 @@ export function guessedRequest(cluster: LabCluster, { rule }: LabViolation): Cau
     return undefined;
   const { command } = lastCommand;
   const isInLog =
-    [...observer.last.values()].some((node) => !node.isLogInferred && indexOf(node, command) !== null) ||
+    observer.last.values().some((node) => !node.isLogInferred && indexOf(node, command) !== null) ||
     observer.traffic.rpcs.some(({ request }) => request.entries.some((entry) => isCommand(entry, command)));
   // Do not blame the command's format if the command has reached a Raft log, unless a node has exited. A program may append
   // any text, and crash only when it applies the entry.

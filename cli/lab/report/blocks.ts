@@ -219,7 +219,7 @@ function scenarioBlocks(scenario: ScenarioResult, lab: LabResult): ReportBlock[]
 /** Returns when a node first responded in the scenario, so that its timeline does not begin with process startup. */
 function firstResponseMs(timeline: readonly RolePhase[], { fromMs, toMs }: ScenarioResult): number {
   const before = new Map(timeline.filter(({ atMs }) => atMs <= fromMs).map(({ id, state }) => [id, state]));
-  if ([...before.values()].some((state) => state !== "Down")) return fromMs;
+  if (before.values().some((state) => state !== "Down")) return fromMs;
   return timeline.find(({ atMs, state }) => atMs > fromMs && atMs < toMs && state !== "Down")?.atMs ?? fromMs;
 }
 

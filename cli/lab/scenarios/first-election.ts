@@ -63,12 +63,7 @@ async function awaitRpcs(cluster: LabCluster, first: readonly Sample[]): Promise
   const hasStood = journal.phases.some(
     ({ state, atMs }) => state !== "Follower" && state !== "Down" && atMs >= first[0]!.askedMs,
   );
-  if (
-    isEarly ||
-    needsRpcs ||
-    hasStood ||
-    [...observer.last.values()].some(({ role }) => role !== "Follower")
-  ) {
+  if (isEarly || needsRpcs || hasStood || observer.last.values().some(({ role }) => role !== "Follower")) {
     throw new NoRpcs(
       "no RPC reached a peer. Check that the nodes use the peer addresses passed on the command line",
       "silence",

@@ -113,7 +113,7 @@ export class SoloLog {
     const changes = ({ body }: SampleReply): Map<string, number> => otherChanges(empty.body, body, true);
     const growth = changes(await this.append(B, term, 0, 1));
     need(
-      [...growth.values()].every((by) => by === 1),
+      growth.values().every((by) => by === 1),
       "the lab does not understand a field of the reply to AppendEntries",
     );
     samples.add("yes", empty);
