@@ -4,39 +4,56 @@ import { notDone } from "../errors.ts";
 
 type ResponseHead = Pick<Response, "status"> & { readonly headers: Pick<Headers, "get"> };
 
+const NEVER = Number.NEGATIVE_INFINITY;
+
 /**
- * Tracks which cluster each URL leads to, and which of them is the client's own: at first, the one that responds first. A new
- * cluster replaces it if a URL that led to the old one leads to the new one, or if the new one was restored from a backup after
- * the client's last successful call. At least one URL has led to the old cluster, so URLs that all agree are accepted too.
+ * Tracks which cluster each URL leads to, and which of them is the client's own: at first, the one that responds first. Only a
+ * later restore from a backup can replace it, because any other cluster has neither its data nor higher fencing tokens. The
+ * restored cluster must also be at a URL that has led to the old one, or be newer than the client's last successful call.
  */
 export class Clusters {
   /** True while a URL leads to a cluster that has never been the client's own. */
   hasConflict = false;
-  /** True during a leader search. If its request vanishes, as a Worker's can, that costs probes only until a URL responds. */
-  isSearching = false;
   /** The time of the last successful call, by the wall clock, because the monotonic one may pause while the machine sleeps. */
   reachedAt = 0;
-  #own: string | null = null;
+  /** The ID of the client's cluster; null until a response has named one. */
+  own: string | null = null;
+  readonly #hasSeveralUrls: boolean;
+  /** The URLs that have led to the client's cluster, even if empty nodes have responded there since. */
+  readonly #ownUrls = new Set<string>();
   /** The clusters that were replaced. Their nodes may outlive a restore, and count as being down. */
   readonly #former = new Set<string | null>();
-  /** The cluster that each URL last named; null if it has responded without ever naming one, as nodes of 0.12 do. */
+  /** The cluster that each URL last named; null if it has responded without ever naming one, as a gateway may. */
   readonly #named = new Map<string, string | null>();
+  /** When each restored cluster was restored, by the wall clock. The earliest estimate counts, since delays make it later. */
+  readonly #restoredAt = new Map<string | null, number>();
+
+  constructor(urlCount: number) {
+    this.#hasSeveralUrls = urlCount > 1;
+  }
 
   record(url: string, { status, headers }: ResponseHead): void {
     const id = headers.get(CLUSTER_HEADER);
     const before = this.#named.get(url);
-    if (id === before || id === "") return;
     // A 5xx without an ID may be a proxy's.
     if (id === null && (status >= 500 || before !== undefined)) return;
-    this.#named.set(url, id);
-    if (id !== null && id !== this.#own) {
-      const restoredAt = Date.now() - Number(headers.get(RESTORED_HEADER) ?? Number.NaN);
-      if (this.#own === null || before === this.#own || restoredAt >= this.reachedAt) {
-        this.#former.add(this.#own);
-        this.#own = id;
-        this.reachedAt = Date.now();
-      }
+    const age = id && headers.get(RESTORED_HEADER);
+    if (age) {
+      const at = Date.now() - Number(age);
+      this.#restoredAt.set(id, Math.min(at, this.#restoredAt.get(id) ?? at));
     }
+    if (id === before && id === this.own) return;
+    // A node without a cluster may go on to form another one.
+    if (id === "") this.#named.delete(url);
+    else this.#named.set(url, id);
+    if (id && id !== this.own && this.#accepts(id, url)) {
+      this.#former.add(this.own);
+      this.#ownUrls.clear();
+      this.own = id;
+      this.reachedAt = Date.now();
+      for (const [at, named] of this.#named) if (named === id) this.#ownUrls.add(at);
+    }
+    if (id && id === this.own) this.#ownUrls.add(url);
     this.#findConflict();
   }
 
@@ -48,30 +65,44 @@ export class Clusters {
     this.#findConflict();
   }
 
-  /** True until a response has shown where any URL leads. */
-  get isBlank(): boolean {
-    return this.#named.size === 0;
-  }
-
   /** Whether `url` last led to a cluster other than the client's own. */
   isOther(url: string): boolean {
-    return (this.#named.get(url) ?? this.#own) !== this.#own;
+    return (this.#named.get(url) ?? this.own) !== this.own;
   }
 
-  /** Whether the client has a cluster or is about to find one, and does not know that `url` leads to it. */
+  /** Whether a response comes from another cluster. Behind a load balancer, the URL's next response may not. */
+  isForeign({ headers }: ResponseHead): boolean {
+    return (headers.get(CLUSTER_HEADER) || this.own) !== this.own;
+  }
+
+  /** Whether the client has a cluster, and a response comes from a node that has none. */
+  isFromEmptyNode({ headers }: ResponseHead): boolean {
+    return this.own !== null && headers.get(CLUSTER_HEADER) === "";
+  }
+
+  /** Whether a write to `url` could reach another cluster than the client's other writes, for all that the client knows. */
   isUnverified(url: string): boolean {
-    if (this.isSearching && this.isBlank) return true;
+    if (this.own === null) return this.#hasSeveralUrls && this.#named.size === 0;
     const id = this.#named.get(url);
-    return this.#own !== null && id !== null && id !== this.#own;
+    return id !== null && id !== this.own;
   }
 
   /** The error for a call that cannot use `url`. Only a conflict is permanent. */
   refusal(url: string): ClientError {
     const found = [...this.#named].flatMap(([at, id]) => (id === null ? [] : `${at} is in ${id}`));
-    const message = this.hasConflict
-      ? `the URLs lead to different clusters (${found.join(", ")}); list the nodes of one cluster only`
-      : `${url} is in a cluster that has been replaced`;
-    return notDone(this.hasConflict ? 409 : 503, "foreign-cluster", message);
+    const cause = this.hasConflict
+      ? `this client uses cluster ${this.own}, but ${found.join(", ")}`
+      : `${url} is not in this client's cluster ${this.own}`;
+    const advice =
+      "check the URLs and the nodes' data directories; to use another cluster, restart the program";
+    return notDone(this.hasConflict ? 409 : 503, "foreign-cluster", `${cause}: ${advice}`);
+  }
+
+  #accepts(id: string, url: string): boolean {
+    if (this.own === null) return true;
+    const restoredAt = this.#restoredAt.get(id) ?? NEVER;
+    const isLater = restoredAt > (this.#restoredAt.get(this.own) ?? NEVER) && !this.#former.has(id);
+    return isLater && (this.#ownUrls.has(url) || restoredAt >= this.reachedAt);
   }
 
   #findConflict(): void {

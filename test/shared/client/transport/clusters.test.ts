@@ -1,7 +1,10 @@
 import { expect, test } from "vitest";
+import { createCaller } from "../../../../shared/client/caller.ts";
 import { Client } from "../../../../shared/client/client.ts";
+import type { ClientError } from "../../../../shared/client/errors.ts";
 import { connect } from "../../../../shared/client/object/connect.ts";
 import type { Send } from "../../../../shared/client/transport/exchange.ts";
+import { perform } from "../../../../shared/client/transport/perform.ts";
 import { CLUSTER_HEADER, RESTORED_HEADER } from "../../../../shared/protocol/cluster-headers.ts";
 import { TYPED_VALUE_TYPE } from "../../../../shared/protocol/object-calls.ts";
 import type { till } from "../../../support/remote-object.ts";
@@ -99,18 +102,136 @@ test.for<[string, (client: Client) => Promise<unknown>]>([
   expect(stranger.store.get("key")).toBeNull();
 });
 
-test.for([
+const PLACES = [
   ["its only URL", [true]],
   ["a URL of the old cluster", [true, false, false]],
   ["all of its URLs", [true, true, true]],
-] as const)("a client accepts a new cluster at %s", async ([, answers]) => {
+] as const;
+
+test.for(PLACES)("a client refuses an empty cluster at %s, until its own is back", async ([, answers]) => {
   const { client, get, targets, unrelated, read } = await stage(answers.length);
   await read();
-  const fresh = await unrelated();
-  targets.splice(0, 1, ...answers.map((isUp) => (isUp ? fresh : null)));
-  // Stale reads go to each URL in turn.
-  for (const _ of answers) expect(await get(client.get("key", { stale: true }))).toBeNull();
-  expect((await get(client.put("key", "new"))).ok).toBe(true);
+  const [old] = targets;
+  const empty = await unrelated();
+  targets.splice(0, 1, ...answers.map((isUp) => (isUp ? empty : null)));
+  const refusal = { ...FOREIGN, message: expect.stringContaining("restart the program") };
+  await expect(read()).rejects.toMatchObject(refusal);
+  await expect(get(client.put("key", "new"))).rejects.toMatchObject(refusal);
+  await expect(get(client.tryLock("job"))).rejects.toMatchObject(FOREIGN);
+  expect(empty.store.get("key")).toBeNull();
+  targets.fill(old!);
+  expect(await read()).toBe("old");
+});
+
+test.for(PLACES)(
+  "a client accepts a restored cluster at %s, also after an empty one",
+  async ([, answers]) => {
+    const { client, get, targets, unrelated, restore, read, world } = await stage(answers.length);
+    const copy = await restore();
+    await world.run(10);
+    await read();
+    targets[0] = await unrelated();
+    await expect(read()).rejects.toMatchObject(FOREIGN);
+    targets.splice(0, 1, ...answers.map((isUp) => (isUp ? copy : null)));
+    expect(await read()).toBe("old");
+    expect((await get(client.put("key", "new"))).ok).toBe(true);
+  },
+);
+
+/** A node that answers every call of an object's handle, and records the clusters that have executed one. */
+function objectAt(clusterOf: (url: URL, method: string) => readonly [id: string, restoredMs?: number]) {
+  const executed: string[] = [];
+  const fetch: Send = async ({ url, method }) => {
+    const [id, restoredMs] = clusterOf(new URL(url), method);
+    if (method !== "GET") executed.push(id);
+    const headers = new Headers({ "content-type": TYPED_VALUE_TYPE, [CLUSTER_HEADER]: id });
+    if (restoredMs !== undefined) headers.set(RESTORED_HEADER, String(restoredMs));
+    return new Response(JSON.stringify({ result: id }), { headers });
+  };
+  return { executed, fetch };
+}
+
+const URLS = ["http://127.0.0.1:9000", "http://127.0.0.1:9001"];
+
+test.for<[string, [string, number?][], string]>([
+  [
+    "a later restore",
+    [
+      ["a", 60_000],
+      ["b", 5_000],
+    ],
+    "b",
+  ],
+  [
+    "an earlier restore",
+    [
+      ["a", 5_000],
+      ["b", 60_000],
+    ],
+    "foreign-cluster",
+  ],
+  ["a cluster that was not restored", [["a", 5_000], ["b"]], "foreign-cluster"],
+  ["its first cluster again", [["a"], ["b", 5_000], ["a"]], "foreign-cluster"],
+  [
+    "a former cluster whose clock was set back",
+    [
+      ["a", 60_000],
+      ["b", 5_000],
+      ["a", 0],
+    ],
+    "foreign-cluster",
+  ],
+])("a client of a restored cluster meets %s", async ([, clusters, expected]) => {
+  let current = clusters[0]!;
+  const { fetch } = objectAt(() => current);
+  const shop = connect<typeof till>({ nodes: URLS.slice(0, 1), fetch, timeoutMs: 100 });
+  const results: unknown[] = [];
+  for (current of clusters) results.push(await shop.count().catch((error: ClientError) => error.code));
+  expect(results).toEqual([...clusters.slice(0, -1).map(([id]) => id), expected]);
+});
+
+test("a handle does not repeat its first command in another cluster when the response is lost", async () => {
+  const { executed, fetch } = objectAt(({ port }) => [port]);
+  const lossy: Send = async (request) => {
+    const reply = await fetch(request);
+    if (request.method !== "GET" && executed.length === 1) throw new TypeError("terminated");
+    return reply;
+  };
+  const shop = connect<typeof till>({ nodes: URLS, fetch: lossy });
+  await expect(shop.count()).rejects.toMatchObject({ code: "foreign-cluster", outcome: "unknown" });
+  expect(executed).toHaveLength(1);
+});
+
+test("a handle sends no command to a node that has yet to form a cluster", async () => {
+  let first: string | undefined;
+  const { executed, fetch } = objectAt(({ port }, method) => {
+    first ??= port;
+    return [port === first ? "own" : method === "GET" ? "" : "new"];
+  });
+  const shop = connect<typeof till>({ nodes: URLS, fetch });
+  for (let n = 0; n < 4; n++) await shop.count();
+  expect(executed).toEqual(["own", "own", "own", "own"]);
+});
+
+test("another cluster's response is not used, even if a load balancer's next one is from the client's", async () => {
+  const turns = ["own", "other"];
+  const { fetch } = objectAt(() => [turns.shift() ?? "own"]);
+  const shop = connect<typeof till>({ nodes: URLS.slice(0, 1), fetch });
+  expect([await shop.count(), await shop.count()]).toEqual(["own", "own"]);
+});
+
+test("no part of another cluster's stream reaches the caller", async () => {
+  let cluster = "own";
+  const caller = createCaller({ nodes: URLS.slice(0, 1), fetch: objectAt(() => [cluster]).fetch });
+  const parts: string[] = [];
+  const onPart = (part: Uint8Array) => parts.push(new TextDecoder().decode(part)) > 0;
+  const message = { method: "GET", target: "/v1/kv/key?stream", onPart } as const;
+  const stream = () =>
+    perform(caller, { message, safety: "read", ask: "anyone", read: () => ({ value: 1 }) });
+  await stream();
+  cluster = "other";
+  await expect(stream()).rejects.toMatchObject(FOREIGN);
+  expect(parts).toEqual(['{"result":"own"}']);
 });
 
 test("a client follows a restore to another URL, and does not go back to a node that has survived", async () => {

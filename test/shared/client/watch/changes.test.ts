@@ -19,8 +19,13 @@ import {
 
 useVirtualTimeInEachTest();
 
+/** Cluster "two" was restored from a backup, so a client follows it. */
 function answer(cluster: string | null, index: number, body: unknown, status = 200): Script {
-  const headers = { "x-consul-index": String(index), ...(cluster !== null && { "raft-cluster": cluster }) };
+  const headers = {
+    "x-consul-index": String(index),
+    ...(cluster !== null && { "raft-cluster": cluster }),
+    ...(cluster === "two" && { "raft-restored-ms": "0" }),
+  };
   return () => json(body, status, headers);
 }
 
@@ -131,7 +136,7 @@ test("a cluster that was wiped is followed once a second read confirms its lower
 
 test.each([
   ["changes that were not asked for", [delta(4, [])]],
-  ["changes of another cluster", [list("two", 4), delta(5, [])]],
+  ["changes of another cluster", [list("one", 4), answer("two", 5, { Rows: [], Deleted: [] })]],
   ["deletions that are no keys", [list("one", 4), answer("one", 5, { Rows: [], Deleted: [1] })]],
   ["no rows", [list("one", 4), answer("one", 5, { Deleted: [] })]],
 ])("an answer with %s ends the loop", async (_, answers) => {
