@@ -5,7 +5,12 @@ import type { HttpRequest } from "./request.ts";
 
 /** The idempotency key of a client's write, which is in `?timeout` or in a header (protocol/idempotency-key.ts). */
 
-const KEY_HEADER = "idempotency-key";
+export const KEY_HEADER = "idempotency-key";
+
+interface KeyedRequest {
+  readonly parameters: URLSearchParams;
+  readonly headers: HttpRequest["headers"];
+}
 
 /** Returns the idempotency key in `?timeout`, if any. The parameter is validated by the function `timeoutMs`. */
 export function callInTimeout(parameters: URLSearchParams): IdempotencyKey | undefined {
@@ -24,17 +29,22 @@ export function checkedCallOf(
   headers: HttpRequest["headers"],
 ): IdempotencyKey | undefined {
   const call = callInTimeout(parameters) ?? callInHeader(headers);
-  checkKeyHeader(headers, call);
+  checkKeyHeader({ parameters, headers }, call);
   return call;
 }
 
+/** Whether to ignore the header, because it has no valid key and `?timeout` has one. A browser may add a key of its own form. */
+export function ignoresKeyHeader({ parameters, headers }: KeyedRequest): boolean {
+  return callInHeader(headers) === undefined && callInTimeout(parameters) !== undefined;
+}
+
 /**
- * Throws `bad-header` 400 unless the header is absent or holds `call`, the id with which the write would be executed. Call it
- * only for a write, because reads and a program's own routes ignore the header.
+ * Throws `bad-header` 400 unless the header is absent, ignored, or holds `call`, the id with which the write would be executed.
+ * Call it only for a write, because reads and a program's own routes ignore the header.
  */
-export function checkKeyHeader(headers: HttpRequest["headers"], call: IdempotencyKey | undefined): void {
-  const text = headers.get(KEY_HEADER);
-  if (text === null) return;
+export function checkKeyHeader(request: KeyedRequest, call: IdempotencyKey | undefined): void {
+  const text = request.headers.get(KEY_HEADER);
+  if (text === null || ignoresKeyHeader(request)) return;
   if (parseIdempotencyKey(text) === undefined) {
     const message =
       "invalid Idempotency-Key header: expected NONCE-UNTIL, where NONCE is 16 to 32 random lowercase hexadecimal digits, " +

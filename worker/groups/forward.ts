@@ -1,7 +1,7 @@
 import type { MemberAttempt } from "../../shared/groups/attempts.ts";
 import { unansweredError } from "../../shared/groups/attempts.ts";
 import { repeatAfterReload } from "../../shared/groups/reload.ts";
-import { callInHeader, callInTimeout } from "../../shared/http/call.ts";
+import { callInHeader, callInTimeout, ignoresKeyHeader, KEY_HEADER } from "../../shared/http/call.ts";
 import { retryStatusOf } from "../../shared/http/consul/retry-status.ts";
 import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "../../shared/http/limits.ts";
 import { parametersOf, timeoutMs as timeoutOf } from "../../shared/http/parameters.ts";
@@ -133,6 +133,9 @@ async function repeatable(
   const init = { method: request.method, headers, redirect: "manual" } as const;
   headers.set(PATH_HEADER, base);
   headers.delete(CALL_HEADER);
+  // The member cannot decide this, because the `?timeout` that it gets has no key.
+  if (headers.has(KEY_HEADER) && ignoresKeyHeader({ parameters: parametersOf(request.url), headers }))
+    headers.delete(KEY_HEADER);
   if (isRead(request)) {
     // Discard the body of a GET or HEAD request, because it has no meaning and fetch does not allow one.
     await drain(request);

@@ -1,14 +1,21 @@
+import {
+  callersResults,
+  expand,
+  expandAtomicBatch,
+  tooManyOperations,
+} from "../../protocol/guarded-deletes.ts";
 import { isCount } from "../../util/json.ts";
 import { badInput, ClientError } from "../errors.ts";
 import type { ClientCall } from "../transport/perform.ts";
 import type { TxnOperation, TxnResult } from "./txn.ts";
 import { MAX_OPERATIONS, txnCall } from "./txn.ts";
 import type { BatchResult, Operation } from "./writes.ts";
-import { batchCall, isGuardedDelete, MAX_BATCH_OPERATIONS } from "./writes.ts";
+import { batchCall, MAX_BATCH_OPERATIONS } from "./writes.ts";
 
 /**
- * Runs batches and transactions so that a guarded delete of a missing key rolls them back. A node lets such a delete succeed, as
- * Consul does, so an operation that requires the key is sent before it. Results and errors keep the caller's positions.
+ * Runs batches and transactions so that a guarded delete of a missing key rolls them back. A transaction lets such a delete
+ * succeed, as in Consul, and so does a batch at a node of 0.13. So an operation that requires the key is sent before it. Results
+ * and errors keep the caller's positions.
  */
 
 type Perform = <Value>(call: ClientCall<Value>) => Promise<Value>;
@@ -17,9 +24,10 @@ export async function runTxn(perform: Perform, operations: readonly TxnOperation
   const plain = txnCall(operations);
   const guarded = operations.filter(isDeleteCas);
   if (guarded.length === 0) return await perform(plain);
-  const [sent, positions] = expand(operations, "bad-txn", MAX_OPERATIONS, (one): TxnOperation[] =>
+  const { sent, positions } = expand(operations, (one): TxnOperation[] =>
     isDeleteCas(one) ? [{ ...one, verb: "check-index" }, one] : [one],
   );
+  if (sent.length > MAX_OPERATIONS) throw badInput("bad-txn", tooManyOperations(MAX_OPERATIONS));
   const result = await perform(txnCall(sent)).catch(atPositions(positions));
   // A check's entry is the last one with its index, because the key is deleted next.
   const checks = guarded.map(({ key, index }) =>
@@ -43,25 +51,11 @@ export async function runAtomicBatch(
   perform: Perform,
   operations: readonly Operation[],
 ): Promise<BatchResult> {
-  const [sent, positions] = expand(operations, "bad-batch", MAX_BATCH_OPERATIONS, (one): Operation[] =>
-    isGuardedDelete(one) ? [{ put: one.delete, value: "", cas: one.cas }, { delete: one.delete }] : [one],
-  );
+  const { sent, positions } = expandAtomicBatch(operations);
+  if (sent.length > MAX_BATCH_OPERATIONS)
+    throw badInput("bad-batch", tooManyOperations(MAX_BATCH_OPERATIONS));
   const { ok, results } = await perform(batchCall(sent, true)).catch(atPositions(positions));
-  return { ok, results: results.filter((_, at) => positions[at] !== positions[at - 1]) };
-}
-
-/** Returns the operations to send, and for each of them the position of the caller's operation. */
-function expand<One>(
-  operations: readonly One[],
-  code: "bad-batch" | "bad-txn",
-  limit: number,
-  toSent: (operation: One) => One[],
-): [sent: One[], positions: number[]] {
-  const groups = operations.map(toSent);
-  const positions = groups.flatMap((group, at) => group.map(() => at));
-  if (positions.length > limit)
-    throw badInput(code, `send at most ${limit} operations; a guarded delete counts as two`);
-  return [groups.flat(), positions];
+  return { ok, results: callersResults(results, positions) };
 }
 
 /** Rethrows an error that names one of the operations that were sent, with the caller's position instead. */

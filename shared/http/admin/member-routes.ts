@@ -1,6 +1,6 @@
 import { checkedCallOf } from "../call.ts";
-import { inScope } from "../consul/scope.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
+import { checkWrite, PATH_ONLY, TRANSFER } from "../kv/known-names.ts";
 import { badParameter, requestOptions } from "../parameters.ts";
 import { jsonReply } from "../reply.ts";
 
@@ -16,7 +16,8 @@ export function removeMemberRoute(context: RouteContext): RouteHandler {
 
 /** POST /v1/operator/raft/transfer-leader[?id=ID], as in Consul. Responds once the new leader leads. */
 export function transferRoute({ node, host, audit }: RouteContext): RouteHandler {
-  return inScope(async (request) => {
+  return async (request) => {
+    checkWrite(request, TRANSFER);
     checkedCallOf(request.parameters, request.headers);
     // To ignore `?ID=B` would move leadership to any voter.
     const ids = [...request.parameters].filter(([name]) => name.toLowerCase() === "id");
@@ -26,11 +27,14 @@ export function transferRoute({ node, host, audit }: RouteContext): RouteHandler
     audit?.(request, { op: "transfer-leader", member: to }, done);
     await done;
     return jsonReply(host, { Success: true });
-  });
+  };
 }
 
 async function answer({ node, host, audit }: RouteContext, request: RoutedRequest, remove: string | null) {
-  if (remove !== null) checkedCallOf(request.parameters, request.headers);
+  if (remove !== null) {
+    checkWrite(request, PATH_ONLY);
+    checkedCallOf(request.parameters, request.headers);
+  }
   const members = node.members(remove, requestOptions(request).timeoutMs);
   if (remove !== null) audit?.(request, { op: "remove-member", member: remove }, members);
   return jsonReply(host, await members);

@@ -1,7 +1,6 @@
 import type { CommandOutcome, ReadPoint, RequestOptions } from "../../node/api.ts";
 import { sentAs } from "../../node/dedup/fingerprint.ts";
 import { resultToJson } from "../../node/state-machine/result-json.ts";
-import type { GuardPlace } from "../../protocol/stray-guard.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import { showValue } from "../../store/commands/results.ts";
 import { acceptCommand } from "../../store/commands/text-commands.ts";
@@ -10,14 +9,13 @@ import { checkedCommand, unchecked } from "../access/checks.ts";
 import type { HttpContext, RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
 import { badField, bodyText, kindOf, parseObject } from "../json.ts";
+import type { WriteForm } from "../kv/known-names.ts";
+import { COMMAND, checkWrite, PROGRAM_COMMAND, unknownField } from "../kv/known-names.ts";
 import { pacedValueReads } from "../kv/value-reads.ts";
-import { refuseStrayFields, refuseStrayParameters } from "../kv/write-guards.ts";
 import { jsonReply } from "../reply.ts";
 import { answerCommitted, clientCommand, submit } from "./client-command.ts";
 
 type CommandBody = Readonly<Record<string, unknown>>;
-
-const COMMAND: GuardPlace = { reads: [], advice: "put the condition in the command, for example CAS x 5 6" };
 
 /**
  * POST /command, the route for text commands that `raft-lite lab` uses. A GET command is a linearizable read and writes no
@@ -47,7 +45,7 @@ export function textCommandRoute(
     answer(context, { ...outcome, result: JSON.parse(resultToJson(outcome.result) ?? "null") });
   const prepare = async (request: RoutedRequest, options: RequestOptions) => {
     const { text, body } = await readCommand(context, request, '{"cmd":"..."}');
-    refuseGuards(request, body);
+    checkNames(request, body, PROGRAM_COMMAND);
     // `acceptText` may add a time or a random value, so its result does not identify the write.
     const sent = sentAs(options, TEXT_SCHEMA, text);
     return await answerCommitted(
@@ -65,13 +63,14 @@ function parseCommand(
   body: CommandBody,
 ): Unchecked<ReturnType<typeof acceptCommand>> {
   const parsed = acceptCommand(text);
-  if (parsed.command.verb !== "GET") refuseGuards(request, body);
+  if (parsed.command.verb !== "GET") checkNames(request, body, COMMAND);
   return unchecked(parsed);
 }
 
-function refuseGuards(request: RoutedRequest, body: CommandBody): void {
-  refuseStrayParameters(request, COMMAND);
-  refuseStrayFields(body, COMMAND);
+function checkNames(request: RoutedRequest, body: CommandBody, form: WriteForm): void {
+  checkWrite(request, form);
+  for (const name in body)
+    if (name !== "cmd" && name !== "command") throw badField(unknownField(name, form.advice));
 }
 
 function textRoute(context: RouteContext, prepare: Parameters<typeof clientCommand>[2]): RouteHandler {

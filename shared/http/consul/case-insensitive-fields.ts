@@ -1,10 +1,12 @@
-import type { GuardPlace } from "../../protocol/stray-guard.ts";
-import { strayGuard } from "../../protocol/stray-guard.ts";
 import { badField, kindOf } from "../json.ts";
+import { unknownField } from "../kv/known-names.ts";
+import { DEFAULT_SCOPE } from "./scope.ts";
 
 /** The fields of a JSON object as Consul reads them: names match in any letter case, and null counts as absent. */
 export class CaseInsensitiveFields {
   readonly #fields = new Map<string, unknown>();
+  /** The names as they were sent. */
+  readonly #spellings: string[] = [];
   /** Names that are given in two spellings, with different values. */
   readonly #ambiguous = new Set<string>();
   readonly #what: string;
@@ -17,6 +19,7 @@ export class CaseInsensitiveFields {
       const name = spelling.toLowerCase();
       if ((this.#fields.get(name) ?? field) !== field) this.#ambiguous.add(name);
       this.#fields.set(name, field);
+      this.#spellings.push(spelling);
     }
     this.#what = what;
   }
@@ -27,18 +30,17 @@ export class CaseInsensitiveFields {
     return this.#fields.get(name.toLowerCase());
   }
 
-  /** The names of the fields, in lower case. */
-  get names(): string[] {
-    return [...this.#fields.keys()];
+  /** Throws for a field that is not `known`, in lower case. A write would ignore it, and so do less than its sender expects. */
+  refuseUnknown(known: readonly string[], advice: string): void {
+    const name = this.#spellings.find((one) => !known.includes(one.toLowerCase()));
+    if (name !== undefined) throw badField(`${this.#what}: ${unknownField(name, advice)}`);
   }
 
-  /**
-   * Throws if a field is a write condition, such as `cas`, that is not listed in `place.reads`. The names in `place.reads`
-   * must be lower case.
-   */
-  refuseStrayGuards(place: GuardPlace): void {
-    const stray = strayGuard(Object.fromEntries(this.#fields), place);
-    if (stray !== null) throw badField(`${this.#what}: ${stray.message}`);
+  /** Throws if a field names another namespace or partition. */
+  checkScope(): void {
+    for (const scope of ["Namespace", "Partition"])
+      if ((this.text(scope) || DEFAULT_SCOPE) !== DEFAULT_SCOPE)
+        throw this.wrong(scope, `"${DEFAULT_SCOPE}", or omitted`);
   }
 
   /** Returns "" if the field is absent. */

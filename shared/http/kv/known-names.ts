@@ -5,7 +5,7 @@ import { httpError } from "../http-error.ts";
 import { badParameter } from "../parameters.ts";
 import { badExpiry, EXPIRY_ADVICE } from "./expiry.ts";
 
-/** The parameters that a write to /v1/kv accepts. Any other may ask for a condition, an expiry or a preview, so it is refused. */
+/** The parameters that each built-in write accepts. Any other may ask for a condition, an expiry or a preview, so it is refused. */
 
 const OF_EVERY_WRITE: ReadonlySet<string> = new Set([
   "timeout",
@@ -17,21 +17,34 @@ const OF_EVERY_WRITE: ReadonlySet<string> = new Set([
   ...["relay-factor", "near", "node-meta", "filter", "wan"],
 ]);
 
+/** Consul's Go client takes the options of a read for a transaction and a transfer. Consul ignores them there too. */
+const QUERY_OPTIONS = [
+  "hash",
+  "local-only",
+  "connect",
+  "merge-central-config",
+  "global",
+  "peer",
+  "sameness-group",
+];
+
 export interface WriteForm {
   /** The route's own parameters. */
   readonly names: readonly string[];
   /** Names the right forms in a refusal. */
   readonly advice: string;
+  readonly writesKeys?: true;
 }
 
 export const PUT: WriteForm = {
-  names: ["cas", "flags", "expire-in", "acquire", "release"],
+  names: ["cas", "flags", "expire-in", "acquire", "release", "result"],
   advice:
     "a put accepts ?cas=INDEX (0 if the key must not exist), ?expire-in=5m, ?flags=N, ?acquire=SESSION, " +
     "?release=SESSION and ?timeout=5s; the value is the request body",
 };
 
 export const DELETE: WriteForm = {
+  writesKeys: true,
   names: ["cas", "recurse"],
   advice:
     "a delete accepts ?cas=INDEX, ?recurse and ?timeout=5s; " +
@@ -39,16 +52,53 @@ export const DELETE: WriteForm = {
 };
 
 export const BATCH: WriteForm = {
+  writesKeys: true,
   names: [],
   advice: `a batch accepts ?timeout=5s, "atomic" next to "ops", and "cas" inside an operation; for an expiry, ${EXPIRY_ADVICE}`,
 };
 
+export const COMMAND: WriteForm = {
+  writesKeys: true,
+  names: [],
+  advice:
+    'a command accepts ?timeout=5s and the field "cmd"; put a condition in the command, as in CAS x 5 6; ' +
+    "for an expiry, use PUT /v1/kv/KEY?expire-in=5m",
+};
+
+export const PROGRAM_COMMAND: WriteForm = {
+  names: [],
+  advice: "a command accepts ?timeout=5s; everything else belongs in the command or its argument",
+};
+
+export const TRANSACTION: WriteForm = {
+  writesKeys: true,
+  names: QUERY_OPTIONS,
+  advice:
+    'a transaction accepts ?timeout=5s; conditions belong in "KV", and only the get and check verbs change nothing',
+};
+
+export const NEW_SESSION: WriteForm = {
+  names: [],
+  advice: 'put the terms in the body, as in {"TTL":"15s"}',
+};
+
+export const TRANSFER: WriteForm = {
+  names: ["id", "ID", "Id", "iD", ...QUERY_OPTIONS],
+  advice: "a transfer accepts ?id=MEMBER and ?timeout=5s",
+};
+
+/** A write that its path describes completely, such as the deletion of a session, a member or a group. */
+export const PATH_ONLY: WriteForm = { names: [], advice: "this request accepts only ?timeout=5s" };
+
 /** Throws for a parameter or a conditional header that the write would ignore, and as `checkScope` does. */
-export function checkWrite(request: RoutedRequest, { names, advice }: WriteForm): void {
+export function checkWrite(
+  request: Pick<RoutedRequest, "parameters" | "headers">,
+  { names, advice, writesKeys }: WriteForm,
+): void {
   const { parameters, headers } = request;
   // A shortcut: most writes have no parameter, or only the client library's timeout.
   if (headers.isOrdinary && parameters.size === Number(parameters.has("timeout"))) return;
-  checkScope(request);
+  checkScope(request, { outcome: "none" });
   for (const header of ["If-Match", "If-None-Match"])
     if (headers.get(header) !== null)
       throw httpError(400, "bad-header", `the ${header} header is not supported: ${advice}`);
@@ -56,8 +106,13 @@ export function checkWrite(request: RoutedRequest, { names, advice }: WriteForm)
     if (names.includes(name) || OF_EVERY_WRITE.has(name)) continue;
     // With `wait`, `index` is an option of a blocking read. Alone, it is probably meant as a condition.
     if (name === "index" && parameters.has("wait")) continue;
-    if (name === "expire-in") throw badExpiry(`?expire-in is not allowed in this request: ${EXPIRY_ADVICE}`);
+    if (name === "expire-in")
+      throw badExpiry(`?expire-in is not allowed in this request: ${writesKeys ? EXPIRY_ADVICE : advice}`);
     const shown = name.slice(0, 40);
     throw badParameter(shown, `unknown parameter ${JSON.stringify(shown)}: ${advice}`);
   }
+}
+
+export function unknownField(name: string, advice: string): string {
+  return `unknown field ${JSON.stringify(name.slice(0, 40))}: ${advice}`;
 }

@@ -197,6 +197,10 @@ describe("programs", () => {
       expect(await send(world, machine, first)).toEqual({ status: 200, text: '{"result":1}' });
     }
     expect(await send(world, world.leader, first, { "idempotency-key": "1" })).toMatchObject({ status: 400 });
+    expect(await send(world, world.leader, ["POST", "/v1/object/add?dry-run", "1"], {})).toEqual({
+      status: 400,
+      text: expect.stringContaining("unknown parameter"),
+    });
   });
 
   test("a command is compared as it was sent, even if `acceptText` encodes each attempt differently", async () => {
@@ -235,6 +239,20 @@ test("every write refuses a malformed Idempotency-Key, or one that contradicts ?
   for (const one of unaffected)
     expect((await send(world, world.leader, one, malformed, options)).status).toBe(200);
 });
+
+test.each(Object.keys(WRITES))(
+  "a %s ignores a browser's Idempotency-Key if ?timeout has a key",
+  async (kind) => {
+    const [method, path, body] = WRITES[kind]![0];
+    const world = await storeCluster();
+    const keyed: Write = [method, `${path}${path.includes("?") ? "&" : "?"}timeout=5s-call-${KEY}`, body!];
+    const result = await send(world, world.leader, keyed, { "idempotency-key": '"8714523"' });
+    expect(result.status, result.text).toBe(200);
+    const { lastIndex } = world.leader.raft;
+    expect(await send(world, world.leader, keyed, { "idempotency-key": '"99"' })).toEqual(result);
+    expect(world.leader.raft.lastIndex).toBe(lastIndex);
+  },
+);
 
 test.each(FACES)("the key in the header reaches the node over %s", async (_name, open) => {
   const node = fakeNode();

@@ -80,7 +80,7 @@ test.concurrent("every node accepts each of the lab's command routes, fields and
     [one, "/client_command", { cmd: "SET x=", extra: true }, "OK"],
     [two, "/client_command", { command: "CAS y a z" }, false],
     [leader, "/command", { cmd: "DEL nothing" }, 0],
-    [one, "/command?unknown=1", { cmd: "DEL y" }, 1],
+    [one, "/command?pretty", { cmd: "DEL y" }, 1],
     [two, "/command?timeout=5s", { cmd: "cas absent 1 2" }, false],
   ];
   for (const [index, [node, path, body, result]] of sent.entries()) {

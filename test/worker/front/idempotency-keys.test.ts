@@ -17,6 +17,9 @@ async function expectKeyed(send: typeof ask, bases: readonly string[]): Promise<
     expect(problemOf(await put("2", ofPut))).toBe("409 call-id-reused");
     for (const headers of [{ "idempotency-key": crypto.randomUUID() }, { "if-match": "1" }])
       expect(problemOf(await put("2", headers))).toBe("400 bad-header");
+    const ofBrowser = { method: "PUT", body: "1", headers: { "idempotency-key": '"8714523"' } };
+    const timeout = `5000-call-${ofPut["idempotency-key"]}`;
+    expect((await send(`${base}/v1/kv/keyed?cas=0&timeout=${timeout}`, ofBrowser)).text).toBe("true");
     expect(problemOf(await send(`${base}/v1/kv/keyed?dc=staging`))).toBe("500 unknown-datacenter");
     expect(await send(`${base}/v1/kv/missing?raw`)).toMatchObject({ status: 404, text: "" });
     sessions.add((await send(`${base}/v1/session/create`, { method: "PUT", headers: ofSession })).text);
@@ -42,6 +45,13 @@ it("a group's deletion takes a key in the Idempotency-Key header", async () => {
   await stage.put("key", "1");
   expect((await remove(key)).status).toBe(200);
   expect(problemOf(await remove({ "idempotency-key": "1" }))).toBe("400 bad-header");
+  expect(await stage.get("key")).toBe("1");
+});
+
+it("a group's deletion refuses an unknown parameter", async () => {
+  const stage = new Stage();
+  await stage.put("key", "1");
+  expect(problemOf(await stage.ask("/g/room?dry-run", { method: "DELETE" }))).toBe("400 bad-parameter");
   expect(await stage.get("key")).toBe("1");
 });
 

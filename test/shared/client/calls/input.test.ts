@@ -1,8 +1,10 @@
 import { describe, expect, test, vi } from "vitest";
+import { createCaller } from "../../../../shared/client/caller.ts";
 import type { Operation } from "../../../../shared/client/calls/writes.ts";
 import type { ClientOptions } from "../../../../shared/client/client.ts";
 import { Client, createClient } from "../../../../shared/client/client.ts";
 import { ClientError } from "../../../../shared/client/errors.ts";
+import { withToken } from "../../../../shared/client/object/token.ts";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import {
   A,
@@ -131,7 +133,7 @@ describe("a call", () => {
     ["put with cas null", (client) => client.put("x", "5", { cas: any(null) }), "bad-cas", 400],
     ["put with flags 2^53", (client) => client.put("x", "5", { flags: 2 ** 53 }), "bad-flags", 400],
     ["put of a large text", (client) => client.put("x", "v".repeat(1_048_577)), "body-too-large", 413],
-    ["put of many bytes", (client) => client.put("x", new Uint8Array(800_000)), "body-too-large", 413],
+    ["put of many bytes", (client) => client.put("x", new Uint8Array(1_048_577)), "body-too-large", 413],
     ["delete with cas NaN", (client) => client.delete("x", { cas: Number.NaN }), "bad-cas", 400],
     ["delete of an empty key", (client) => client.delete(""), "bad-key", 400],
     ["deleteAll of a long prefix", (client) => client.deleteAll(long), "key-too-large", 413],
@@ -184,7 +186,8 @@ describe("a call", () => {
     const frame = JSON.stringify({ atomic: false, ops: [{ put: key, value: "" }] }).length;
     await success(client.put(key, "v".repeat(1_048_576 - frame)));
     expect(network.calls[0]!.body.length).toBe(1_048_576);
-    expect(await failure(client.put(key, "v".repeat(1_048_577 - frame)))).toMatchObject({ status: 413 });
+    const batch = client.batch([{ put: key, value: "v".repeat(1_048_577 - frame) }]);
+    expect(await failure(batch)).toMatchObject({ status: 413 });
   });
 });
 
@@ -395,3 +398,18 @@ test.each<[string, (client: Client) => Promise<unknown>]>([
     expect(await failure(call(client))).toMatchObject({ code: "bad-guard", outcome: "none", attempts: [] });
   },
 );
+
+test.each(["secret\n", " secret\r\n", "\ufeffsecret"])("the token %j is trimmed", async (token) => {
+  const sent: (string | null)[] = [];
+  const fetch = async ({ headers }: Request) => {
+    sent.push(headers.get("authorization"));
+    return new Response("", { status: 401 });
+  };
+  const options = { nodes: ["http://127.0.0.1:1"], fetch };
+  await createClient({ ...options, token })
+    .get("a")
+    .catch(() => undefined);
+  const caller = createCaller(options);
+  for (const source of [token, () => token]) sent.push(`Bearer ${(await withToken(caller, source)).token}`);
+  expect(new Set(sent)).toEqual(new Set(["Bearer secret"]));
+});

@@ -33,7 +33,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     ]);
   });
 
-  test.each(["/command", "/client", "/client_command", "/command/", "/command?unknown=1"])(
+  test.each(["/command", "/client", "/client_command", "/command/", "/command?pretty"])(
     "%s is served like /command",
     async (path) => {
       expect((await post('{"cmd":"SET x=5"}', { path })).status).toBe(200);
@@ -42,7 +42,6 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
 
   test.each([
     ["the field command", '{"command":"SET x=5"}'],
-    ["unknown fields", '{"cmd":"SET x=5","more":[1],"__proto__":{"cmd":1}}'],
     ["space around the command", '{"cmd":"  SET x=5 \\t"}'],
     ["a byte order mark", '\ufeff{"cmd":"SET x=5"}'],
   ])("POST /command accepts %s", async (_what, body) => {

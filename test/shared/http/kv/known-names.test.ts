@@ -8,10 +8,11 @@ const WRITES = [
   ["PUT", "/v1/kv/a", "new"],
   ["DELETE", "/v1/kv/a", undefined],
   ["POST", "/v1/kv", { ops: [put] }],
+  ["POST", "/command", { cmd: "SET a=new" }],
 ] as const;
 const KEY_ROUTES = [...WRITES, ["GET", "/v1/kv/a", undefined]] as const;
 
-describe.each(FACES)("names in requests to /v1/kv over %s", (_name, open) => {
+describe.each(FACES)("names in requests for keys over %s", (_name, open) => {
   async function send(method: string, path: string, content?: string | object, headers = {}) {
     const { face, solo } = await Kv.open(open, new SoloNode());
     const body = typeof content === "object" ? JSON.stringify(content) : content;
@@ -34,7 +35,13 @@ describe.each(FACES)("names in requests to /v1/kv over %s", (_name, open) => {
     for (const query of ["ttl=5m", "dry-run", "prevExist=false", "raw", "timeout=5s&log=1"])
       await expectRefused(naming("bad-parameter", "?expire-in"), method, `${path}?${query}`, body);
     for (const headers of [{ "if-match": '"1"' }, { "If-None-Match": "*" }])
-      await expectRefused(naming("bad-header", "cas"), method, path, body, headers);
+      await expectRefused(
+        naming("bad-header", path === "/command" ? "CAS" : "cas"),
+        method,
+        path,
+        body,
+        headers,
+      );
   });
 
   test.each(WRITES)("%s accepts what Consul's clients add to every request", async (method, path, body) => {
@@ -55,6 +62,15 @@ describe.each(FACES)("names in requests to /v1/kv over %s", (_name, open) => {
     for (const operation of [put, { delete: "a" }])
       await refused(naming("bad-expiry", "putExpiring"), { ops: [{ ...operation, expiresAt: 4e12 }] });
   });
+
+  test.each(["/command", "/client", "/client_command"])(
+    "%s refuses unknown fields and an expiry",
+    async (path) => {
+      await expectRefused(naming("bad-field", '"ttl"'), "POST", path, { cmd: "SET a=1", ttl: 60 });
+      await expectRefused(naming("bad-field", "__proto__"), "POST", path, '{"cmd":"SET a=1","__proto__":{"cmd":1}}');
+      await expectRefused(naming("bad-expiry", "/v1/kv"), "POST", `${path}?expire-in=5m`, { cmd: "SET a=1" });
+    },
+  );
 
   test("a value in the query is directed to the body", async () => {
     await expectRefused(naming("bad-parameter", "request body"), "PUT", "/v1/kv/a?value=1");
@@ -105,9 +121,70 @@ describe.each(FACES)("names in requests to /v1/kv over %s", (_name, open) => {
   });
 });
 
+const set = { Verb: "set", Key: "a", Value: "NQ==" };
+
+test("transactions, sessions and member changes refuse unknown names, and change nothing", async () => {
+  const api = await Caller.open("AB");
+  const session = await api.session();
+  const { lastIndex } = api.world.leader.raft;
+  const requests: [name: string, method: string, path: string, body?: object][] = [
+    ["dry-run", "PUT", "txn?dry-run", [{ KV: { Verb: "delete-tree", Key: "" } }]],
+    ["expire-in", "PUT", "txn?expire-in=5m", [{ KV: set }]],
+    ["ExpiresAt", "PUT", "txn", [{ KV: { ...set, ExpiresAt: 4e12 } }]],
+    ["CreateIndex", "PUT", "txn", [{ KV: { ...set, CreateIndex: 0 } }]],
+    ["Node", "PUT", "txn", [{ KV: set, Node: { Verb: "delete" } }]],
+    ["ttl", "PUT", "session/create?ttl=15s"],
+    ["Behaviour", "PUT", "session/create", { Behaviour: "delete" }],
+    ["ID", "PUT", "session/create", { ID: session }],
+    ["Namespace", "PUT", "session/create", { Namespace: "b" }],
+    ["ttl", "PUT", `session/renew/${session}?ttl=1h`],
+    ["dry-run", "PUT", `session/destroy/${session}?dry-run`],
+    ["dry-run", "DELETE", "members/B?dry-run"],
+    ["to", "POST", "operator/raft/transfer-leader?to=B"],
+  ];
+  for (const [name, ...request] of requests)
+    expect(await api.call(...request), request[1]).toMatchObject({
+      status: 400,
+      text: expect.stringContaining(name),
+    });
+  expect(api.world.leader.raft.lastIndex).toBe(lastIndex);
+});
+
+test("transactions and sessions accept what Consul's clients send", async () => {
+  const api = await Caller.open("A");
+  const common = "dc=dc1&ns=default&partition=default&token=t&relay-factor=1&wait=5s";
+  const bodies = [
+    // Go, then python-consul and Patroni, then a client that serializes its response type.
+    {
+      Name: "a",
+      Node: "A",
+      LockDelay: "1ms",
+      Behavior: "delete",
+      TTL: "15s",
+      NodeChecks: [],
+      ServiceChecks: [],
+    },
+    { name: "a", node: "A", checks: [], lockdelay: "0.001s", behavior: "delete", ttl: "15s" },
+    { ID: "", CreateIndex: 0, ModifyIndex: 0, Checks: null, Namespace: "", Partition: "default" },
+  ];
+  for (const body of bodies) {
+    const created = await api.put(`session/create?${common}`, body);
+    expect(created.status, created.text).toBe(200);
+    for (const action of ["renew", "destroy"])
+      expect(
+        (await api.put(`session/${action}/${(created.body as { ID: string }).ID}?${common}`)).status,
+      ).toBe(200);
+  }
+  const ofGo = { KV: { ...set, Flags: 0, Index: 0, Session: "" }, Node: null, Service: null, Check: null };
+  const query = `${common}&consistent=&hash=h&local-only=true&connect=true&merge-central-config=&global=`;
+  expect((await api.put(`txn?${query}`, [ofGo, { kv: { verb: "set", key: "b" } }])).status).toBe(200);
+  const row = (await api.row("a"))!;
+  expect((await api.txn({ ...row, Verb: "cas", Index: row.ModifyIndex })).status).toBe(200);
+  expect((await api.put("txn?any", [{ KV: { Verb: "get", Key: "a" } }])).status).toBe(200);
+});
+
 test("transactions and locks refuse another namespace or partition", async () => {
   const api = await Caller.open("A");
-  const set = { Verb: "set", Key: "a" };
   const session = await api.session();
   const replies = [
     await api.put("txn?ns=b", [{ KV: set }]),

@@ -67,9 +67,18 @@ describe.each(FACES)("pages over %s", (_name, open) => {
     },
   );
 
+  test.each(["keys", "keys&recurse", "keys&separator=/"])("?%s refuses page-size", async (form) => {
+    const { status, body } = await kv.call<Problem>("GET", `/p/?${form}&page-size=1`);
+    expect([status, body.parameter, body.detail]).toEqual([
+      400,
+      "page-size",
+      expect.stringContaining("?recurse"),
+    ]);
+  });
+
   test.each([
     ["/p/1?", "page-size=0&page-after=z&page-reverse"],
-    ["/p/?keys&recurse&", "page-size=0&page-after=z&page-reverse"],
+    ["/p/?keys&recurse&", "page-after=z&page-reverse"],
     ["/p/?recurse&", "page-after=z&page-reverse"],
   ])("%s ignores %s", async (path, ignored) => {
     expect(await kv.get(path + ignored)).toMatchObject({ status: 200, text: (await kv.get(path)).text });

@@ -47,13 +47,11 @@ describe.each(FACES)("write conditions over %s", (_name, open) => {
   ])("%s %s %j is rejected, because its condition would be ignored", async (method, path, content) => {
     const { status, text, log } = await send(method, path, content);
     expect([status, log]).toEqual([400, []]);
-    expect(text).toMatch(
-      path.startsWith("/command") ? /is not a supported condition here/ : /unknown (parameter|field) .*cas/,
-    );
+    expect(text).toMatch(/unknown (parameter|field) .*(cas|CAS x)/);
   });
 
   test.each<[string, string, string | object]>([
-    ["POST", "/command?Cascade=1&atomic", { cmd: SET, note: 1, Session: null, indexes: 2 }],
+    ["POST", "/command?timeout=5s&token=t&pretty", { command: SET }],
     ["POST", "/command?index=3", { cmd: "GET a", cas: 0 }],
   ])("%s %s %j is accepted, because no condition would be ignored", async (method, path, content) => {
     expect((await send(method, path, content)).status).toBe(200);

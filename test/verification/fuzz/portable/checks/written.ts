@@ -2,6 +2,7 @@ import type { Operation } from "../../../../../shared/store/commands/operations.
 import type { BatchResult } from "../../../../../shared/store/commands/results.ts";
 import { toBase64 } from "../bytes.ts";
 import type { NodeSample } from "../cluster-sample.ts";
+import { requiresKey } from "../expect/batch.ts";
 import type { Write } from "../expect/expectation.ts";
 import type { Ledger, Row } from "../ledger.ts";
 import type { Reply } from "../request.ts";
@@ -23,12 +24,37 @@ export function enter(write: Write, revision: number, ledger: Ledger): Written {
   const batch =
     before !== null && keepsIndex(write, before)
       ? { ok: true, results: [{ ok: true, ModifyIndex: before.modifyRevision }] }
-      : ledger.write(revision, operations, write.atomic);
+      : write.answer === "batch"
+        ? enterBatch(write, revision, ledger)
+        : ledger.write(revision, operations, write.atomic);
   ledger.lines.push(write.line);
   const { answer } = write;
   if (typeof answer === "string" || answer.verb === "SET") return { batch, result: "OK" };
   if (answer.verb === "DEL") return { batch, result: before === null ? 0 : 1 };
   return { batch, result: operations.length > 0 };
+}
+
+/** In a batch, a delete with a `cas` above 0 fails if the key is missing, as a put with that `cas` does. */
+function enterBatch({ operations, atomic }: Write, revision: number, ledger: Ledger): BatchResult {
+  if (!atomic) {
+    const results = ledger
+      .write(revision, operations, false)
+      .results.map((result, at) =>
+        requiresKey(operations[at]!) && result.ModifyIndex === 0
+          ? ({ ok: false, ModifyIndex: 0, code: "cas-failed" } as const)
+          : result,
+      );
+    return { ok: true, results };
+  }
+  const added = new Set<Operation>();
+  const steps = operations.flatMap((one): Operation[] => {
+    if (!requiresKey(one)) return [one];
+    const deletion = { ...one, cas: null };
+    added.add(deletion);
+    return [{ type: "put", key: one.key, value: new Uint8Array(), flags: 0, cas: one.cas }, deletion];
+  });
+  const { ok, results } = ledger.write(revision, steps, true);
+  return { ok, results: results.filter((_, at) => !added.has(steps[at]!)) };
 }
 
 /** Whether the write is a no-op: a single put of the key's current value and flags, except in a batch with `cas`, or with an expiry before or after. */

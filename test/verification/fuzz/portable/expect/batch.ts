@@ -54,7 +54,13 @@ function readBatch(body: Fields): { atomic: boolean; operations: Operation[]; fa
     if (operation !== null) operations.push(operation);
     faults.push(...reader.faults.map((one) => ({ ...one, operation: position })));
   }
+  if (atomic === true && ops.length + operations.filter(requiresKey).length > MAX_OPERATIONS)
+    faults.push(fault(400, "bad-operation"));
   return { atomic: atomic === true, operations, faults };
+}
+
+export function requiresKey({ type, cas }: Operation): boolean {
+  return type === "delete" && cas !== null && cas > 0;
 }
 
 function hasOthers(fields: Fields, known: readonly string[]): boolean {

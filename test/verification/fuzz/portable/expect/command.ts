@@ -3,7 +3,6 @@ import type { SentRequest } from "../request.ts";
 import { own, readObject } from "./body.ts";
 import type { Circumstances, CommandRead, CommandWrite, Expectation, Fault } from "./expectation.ts";
 import { fault } from "./expectation.ts";
-import { hasGuard } from "./guards.ts";
 import { CLIENT_LIMIT_BYTES, keyTooLarge } from "./kv.ts";
 import { forwardFaults, Query, sizeFaults } from "./query.ts";
 
@@ -28,9 +27,10 @@ export function expectCommand(request: SentRequest, at: Circumstances): Expectat
   }
   const read = readCommand(cmd, timeoutMs);
   if ("expectation" in read && read.expectation.type === "write") {
-    query.checkGuards();
+    query.checkWrite(request, []);
+    query.expireInMs(false);
     outside.push(...query.faults);
-    if (hasGuard(body.fields)) outside.push(fault(400, "bad-field"));
+    if (Object.keys(body.fields).length > 1) outside.push(fault(400, "bad-field"));
   }
   const all = [...outside, ...("faults" in read ? read.faults : [])];
   if (all.length > 0 || "faults" in read) return { type: "refused", faults: all };

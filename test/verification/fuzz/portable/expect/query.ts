@@ -2,9 +2,8 @@ import type { SentRequest } from "../request.ts";
 import type { Circumstances, Fault } from "./expectation.ts";
 import { fault } from "./expectation.ts";
 import { expireInMs } from "./expiry.ts";
-import { isGuard } from "./guards.ts";
 
-/** The generated parameters that no write to /v1/kv refuses as unknown. A misplaced `expire-in` is a fault of its own. */
+/** The generated parameters that no write refuses as unknown. A misplaced `expire-in` is a fault of its own. */
 const OF_EVERY_WRITE = ["timeout", "token", "dc", "ns", "wait", "stale", "consistent", "expire-in"];
 
 /** Parses a request's query parameters, and collects the faults of those that are read. */
@@ -30,12 +29,7 @@ export class Query {
     return [...this.#parameters.keys()].filter((name) => name !== "index" || !this.#parameters.has("wait"));
   }
 
-  /** Records a fault if a command has a guard parameter. */
-  checkGuards(): void {
-    if (this.#names.some(isGuard)) this.wrong();
-  }
-
-  /** Records the faults of a write to /v1/kv whose route reads the parameters `own`. */
+  /** Records the faults of a write whose route reads the parameters `own`. */
   checkWrite(request: SentRequest, own: readonly string[]): void {
     this.checkScope(request);
     if (this.#names.some((name) => !own.includes(name) && !OF_EVERY_WRITE.includes(name))) this.wrong();
