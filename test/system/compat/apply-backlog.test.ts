@@ -15,7 +15,7 @@ const PUT = encodeOperations({
 
 /** A slow cluster whose first leader is A. The leader has room for one unapplied command. */
 async function mixedWorld(oldIds: string): Promise<World> {
-  const code = await nodeCodeOf<Machine["code"]>("0.12");
+  const code = await nodeCodeOf<Machine["code"]>("0.13");
   const patient = { heartbeatMs: 50, electionTimeoutMinMs: 2000, electionTimeoutMaxMs: 3000 };
   const world = new World(["A", "B", "C"], { timings: { B: patient, C: patient } });
   for (const machine of world.machines) {
@@ -44,7 +44,7 @@ describe.skipIf(releasesMissing !== null).for([
   ["both followers", "BC"],
   ["one follower", "B"],
   ["the leader", "A"],
-] as const)("with release 0.12 on %s", { timeout: 60_000 }, ([, oldIds]) => {
+] as const)("with release 0.13 on %s", { timeout: 60_000 }, ([, oldIds]) => {
   test("waiting commands are applied once each, in order, and renewals pass them", async () => {
     const world = await mixedWorld(oldIds);
     const before = world.leader.status.commitIndex;

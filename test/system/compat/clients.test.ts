@@ -84,10 +84,10 @@ async function expectSessions(client: Library.Client): Promise<void> {
 }
 
 describe.skipIf(releasesMissing !== null).concurrent.for([
-  { callers: "0.12", nodes: "present" },
-  { callers: "present", nodes: "0.12" },
+  { callers: "0.13", nodes: "present" },
+  { callers: "present", nodes: "0.13" },
 ] as const)("callers of the $callers release at nodes of the $nodes release", ({ callers, nodes }) => {
-  const releaseOf = (name: "0.12" | "present") => (name === "present" ? PRESENT : unpackRelease(name));
+  const releaseOf = (name: "0.13" | "present") => (name === "present" ? PRESENT : unpackRelease(name));
 
   test.for(["client", "client-node"])("exports/%s works", async (entry, { sandbox }) => {
     const cluster = await mixedCluster(sandbox, [releaseOf(nodes), releaseOf(nodes)]);
@@ -95,7 +95,7 @@ describe.skipIf(releasesMissing !== null).concurrent.for([
     const { createClient } = await importFrom<typeof Library>(releaseOf(callers), `exports/${entry}`);
     const client = createClient({ nodes: [(await cluster.follower()).url], timeoutMs: 30_000 });
     for (const check of [expectWrites, expectLists, expectWatches, expectSessions]) await check(client);
-    if (callers === "present") await expectEverydayCalls(client);
+    await expectEverydayCalls(client);
     expect(await client.members()).toHaveLength(2);
   });
 

@@ -3,16 +3,18 @@ import { openCopiesSite } from "../../support/edge/copies-site.ts";
 import { Sandbox } from "../../support/process/sandbox.ts";
 import { until } from "../../support/until.ts";
 import { keep } from "./support/keep.ts";
+import { unpackRelease } from "./support/release.ts";
 import { groupsPath } from "./support/released-groups.ts";
 
 /**
- * Makes released-data/groups-imported-0.13 with the checkout's code: `node test/system/compat/make-released-import.ts`. Its group
+ * Makes released-data/groups-imported-0.13 with that release's code: `node test/system/compat/make-released-import.ts`. Its group
  * `copy` has a log that starts above index 100, and the key-value rows of the vote on that index and of its backups.
  */
 const sandbox = new Sandbox();
 try {
   const { ask, deploy, stop, state } = await openCopiesSite(sandbox);
-  await deploy();
+  const { folder } = unpackRelease("0.13");
+  await deploy({ folders: [folder, folder, folder, folder] });
   await ask("friday/book/3");
   for (let count = 0; count < 100; count++) await ask("friday/index");
   await ask("friday/save");

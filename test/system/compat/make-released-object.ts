@@ -20,6 +20,7 @@ const WRITERS: Record<ObjectFormat, ReleaseName> = {
   "8-0.10": "0.10",
   "8-0.11": "0.11",
   "8-0.12": "0.12",
+  "8-0.13": "0.13",
 };
 
 /**

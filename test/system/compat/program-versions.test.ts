@@ -15,16 +15,15 @@ async function programOf(release: Release): Promise<Machine["program"]> {
   return () => defineStateMachine({ initial: () => ({ count: 0 }), commands }).create();
 }
 
-// A leader of 0.12 takes the version of a member that does not send `asksForVersion` as a request. That would end the rollback.
 test.skipIf(releasesMissing !== null)(
-  "a leader of 0.12 raises a program's version only when a command needs it",
+  "a leader of 0.13 raises a program's version only when a command needs it",
   async () => {
     const patient = { heartbeatMs: 50, electionTimeoutMinMs: 2000, electionTimeoutMaxMs: 3000 };
     const world = new World(["A", "B", "C"], { timings: { B: patient, C: patient } });
     const [old, current] = world.machines as [Machine, Machine];
-    old.code = await nodeCodeOf("0.12");
+    old.code = await nodeCodeOf("0.13");
     for (const machine of world.machines) {
-      machine.program = await programOf(machine === old ? unpackRelease("0.12") : PRESENT);
+      machine.program = await programOf(machine === old ? unpackRelease("0.13") : PRESENT);
       await machine.start();
     }
     await world.until(() =>

@@ -18,6 +18,7 @@ export const FORMATS = [
   "7-0.10",
   "7-0.11",
   "7-0.12",
+  "7-0.13",
   9,
   "9-0.7",
   "9-0.8",
@@ -25,6 +26,7 @@ export const FORMATS = [
   "9-0.10",
   "9-0.11",
   "9-0.12",
+  "9-0.13",
 ] as const;
 export type Format = (typeof FORMATS)[number];
 
@@ -39,6 +41,7 @@ export const OBJECT_FORMATS = [
   "8-0.10",
   "8-0.11",
   "8-0.12",
+  "8-0.13",
 ] as const;
 export type ObjectFormat = (typeof OBJECT_FORMATS)[number];
 
@@ -71,6 +74,7 @@ export const BACKUP_FORMATS: readonly Format[] = [
   "7-0.10",
   "7-0.11",
   "7-0.12",
+  "7-0.13",
   9,
   "9-0.7",
   "9-0.8",
@@ -78,6 +82,7 @@ export const BACKUP_FORMATS: readonly Format[] = [
   "9-0.10",
   "9-0.11",
   "9-0.12",
+  "9-0.13",
 ];
 
 /**
