@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { hasCode, RaftLiteError } from "../../shared/errors.ts";
+import { hasCode } from "../../shared/errors.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import { callingCommand, clusterUrls, givenToken } from "../support/cluster/cluster-flags.ts";
 import { chooseNode, chosenFirst, firstReached, requestJson } from "../support/cluster/http-json.ts";
@@ -81,12 +81,7 @@ function transferCommand(): Command {
       const query = `id=${encodeURIComponent(id ?? "")}&timeout=${TRANSFER_TIMEOUT_MS}`;
       const request = { method: "POST", token, timeoutMs: 2 * TRANSFER_TIMEOUT_MS } as const;
       const reply = await requestJson(`${url}/v1/operator/raft/transfer-leader?${query}`, request);
-      if (reply.status !== 200) {
-        const error = failure(url, reply);
-        if (!hasCode(error, "unknown-route")) throw error;
-        const advice = "upgrade it, or stop the leader, which then hands over";
-        throw new RaftLiteError("older-members", `${url} is not a node of release 0.13 or later; ${advice}`);
-      }
+      if (reply.status !== 200) throw failure(url, reply);
       const members = await membersAt(url, token);
       if (!json) print([`Member ${members.find(({ state }) => state === "Leader")?.id} is the leader`]);
       printMembers(members, json);

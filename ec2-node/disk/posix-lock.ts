@@ -6,8 +6,8 @@ const CHECK_INTERVAL_MS = 100;
 
 /**
  * Detects the loss of SQLite's POSIX lock on the database file. The lock matters because it is the only one that keeps
- * earlier releases out of the directory. The process loses it when any code closes a descriptor of that file. Only Linux
- * lets a process see its locks (proc_pid_fdinfo(5)), so elsewhere this class does nothing.
+ * other machines out of a directory on NFS, where flock(2) on a directory is local. The process loses it when any code closes a
+ * descriptor of that file. Only Linux lets a process see its locks (proc_pid_fdinfo(5)), so elsewhere this class does nothing.
  */
 export class PosixLockWatch {
   readonly #directory: string;

@@ -9,7 +9,7 @@ import { fieldsOf } from "../../shared/util/json.ts";
  * far its database is durable in a second file, off the path of writes.
  *
  * The record is never ahead of the disk. One that is old, torn or of another database proves nothing, and is ignored. So it
- * does no harm if a write of the file fails, or if release 0.12, which does not know the file, runs in between.
+ * does no harm if a write of the file fails.
  */
 
 /** Appended to the database's name, so that a command for `raft.sqlite*` moves or deletes this file too. */

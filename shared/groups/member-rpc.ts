@@ -75,11 +75,6 @@ export function errorAnswer({ code, message, status, details }: RaftLiteError): 
   return { error: { code, message, status, details } };
 }
 
-/** Whether a member's release lacks the request. Such a member takes it for a read without a name. */
-export function isUnknownRequest({ error }: MemberAnswer): boolean {
-  return error?.code === "unknown-command";
-}
-
 /** Converts a member's answer to the reply type that `Failover` uses. */
 export function replyOf(answer: MemberAnswer): MemberReply<MemberAnswer> {
   const { error, time } = answer;

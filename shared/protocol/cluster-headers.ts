@@ -1,4 +1,4 @@
-/** The response header with the ID of the node's cluster. It is empty until the node has one, and nodes of 0.12 omit it. */
+/** The response header with the ID of the node's cluster. It is empty until the node has one. */
 export const CLUSTER_HEADER = "raft-cluster";
 
 /**

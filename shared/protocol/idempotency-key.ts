@@ -10,8 +10,8 @@ export interface IdempotencyKey {
 }
 
 /*
- * A request carries its idempotency key as `?timeout=5000-call-NONCE-UNTIL`. The key is a part of the timeout because 0.12
- * reads it only there. Nodes also accept the header `Idempotency-Key: NONCE-UNTIL`, which 0.12 ignores.
+ * A request carries its idempotency key as `?timeout=5000-call-NONCE-UNTIL`. Nodes also accept the header
+ * `Idempotency-Key: NONCE-UNTIL`.
  *
  * `UNTIL` is a part of the key, so that no two calls have one key and different lifetimes.
  */

@@ -34,12 +34,8 @@ const TABLES = [
     checksum INTEGER NOT NULL, body BLOB NOT NULL)`,
 ];
 
+/** Release 0.13 creates this table in a blank member of a group when that proposes a first index. It counts as no table. */
 const PLACEHOLDER = "CREATE TABLE hard_state (reserved INTEGER)";
-
-/** Keeps release 0.12 from starting a log in empty storage: it refuses storage that has only one of the tables. */
-export function reserveTables(sql: SqlStorage): void {
-  sql.exec(PLACEHOLDER);
-}
 
 /** Creates the tables, in the caller's transaction. There must be no `existingTables`. */
 export function createTables(sql: SqlStorage): void {

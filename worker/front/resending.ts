@@ -3,7 +3,6 @@ import { callInHeader, callInTimeout } from "../../shared/http/call.ts";
 import { isReadOnly } from "../../shared/http/consul/transaction-steps.ts";
 import { CLIENT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import { parametersOf, timeoutMs } from "../../shared/http/parameters.ts";
-import { timeoutWithCall } from "../../shared/protocol/idempotency-key.ts";
 import { OBJECT_PATH, POLL_MS } from "../../shared/protocol/object-calls.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { drain, drainingHost } from "../http/drain.ts";
@@ -27,13 +26,14 @@ export function isBuiltIn(request: Request): boolean {
   return BUILT_IN_READS.test(pathname) || KEYED_WRITES.test(pathname) || UNKEYED_WRITES.test(pathname);
 }
 
-/** Whether the request's URL shows that it is safe to execute twice. */
+/** Whether the request's URL and headers show that it is safe to execute twice. */
 function isIdempotent(request: Request): boolean {
   const { pathname } = new URL(request.url);
   if (isRead(request)) return BUILT_IN_READS.test(pathname);
   return (
     isObjectWatch(request) ||
-    (KEYED_WRITES.test(pathname) && callInTimeout(parametersOf(request.url)) !== undefined)
+    (KEYED_WRITES.test(pathname) &&
+      (callInTimeout(parametersOf(request.url)) ?? callInHeader(request.headers)) !== undefined)
   );
 }
 
@@ -87,8 +87,7 @@ export function dueMsOf(request: Request): number {
  * may be: a custom route has no limit.
  */
 export async function repeatable(request: Request): Promise<(() => Request) | null> {
-  const { method, headers, signal } = request;
-  const url = withKeyInTimeout(request);
+  const { url, method, headers, signal } = request;
   let body: BodyInit | null = null;
   if (isRead(request)) {
     // Discard the body of a GET or HEAD request, because it has no meaning and fetch does not allow one.
@@ -96,26 +95,10 @@ export async function repeatable(request: Request): Promise<(() => Request) | nu
   } else if (request.body !== null) {
     // Inside the Worker, the client library's requests have no length. They all have a timeout.
     const { pathname, searchParams } = new URL(url);
-    const isOfClient =
-      url !== request.url ||
-      isIdempotent(request) ||
-      (READS_IN_BODY.test(pathname) && searchParams.has("timeout"));
+    const isOfClient = isIdempotent(request) || (READS_IN_BODY.test(pathname) && searchParams.has("timeout"));
     const length = Number(headers.get("content-length") ?? (isOfClient ? 0 : Number.NaN));
     if (!(length <= CLIENT_BODY_LIMIT_BYTES)) return null;
     body = (await drainingHost.readBody(request, CLIENT_BODY_LIMIT_BYTES)) as BodyInit;
   }
   return () => new Request(url, { method, headers, body, signal, redirect: "manual" });
-}
-
-/**
- * Returns the request's URL, with the key of an `Idempotency-Key` header copied into `?timeout`. A hedge is safe only in that
- * form, because a node of release 0.12 ignores the header.
- */
-function withKeyInTimeout(request: Request): string {
-  const { url, headers } = request;
-  const call = isRead(request) ? undefined : callInHeader(headers);
-  if (call === undefined || !KEYED_WRITES.test(new URL(url).pathname)) return url;
-  const parameters = parametersOf(url);
-  if (callInTimeout(parameters) !== undefined) return url;
-  return withParameters(url, { timeout: timeoutWithCall(timeoutMs({ parameters }), call) });
 }

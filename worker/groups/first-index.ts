@@ -1,9 +1,6 @@
-import type { RaftLiteError } from "../../shared/errors.ts";
 import type { HandleRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
-import { isUnknownRequest } from "../../shared/groups/member-rpc.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import type { LogIndex } from "../../shared/raft/types.ts";
-import { reserveTables } from "../../shared/storage/schema.ts";
 import type { PlatformStorage } from "../platform/platform-types.ts";
 
 /** Sends a request to both peers. A promise resolves with null if its peer does not respond. */
@@ -20,8 +17,6 @@ const PROPOSAL_KEY = "first-index";
  * the median of the votes. The third may start lower: it cannot win an election, and catches up by a snapshot.
  */
 export class FirstIndex {
-  /** Whether the last vote that failed found both peers on 0.12. */
-  arePeersOlder = false;
   readonly #storage: PlatformStorage;
   readonly #askPeers: AskPeers;
   #chosen: LogIndex | undefined;
@@ -43,12 +38,7 @@ export class FirstIndex {
 
   /** Votes for `index`, unless this member has voted. The vote is durable before any peer hears of it. */
   propose(index: LogIndex): void {
-    if (this.#proposal !== undefined) return;
-    this.#storage.transactionSync(() => {
-      this.#storage.kv.put(PROPOSAL_KEY, index);
-      // After a rollback, this member would otherwise ignore its vote, and could elect a leader at index 1.
-      reserveTables(this.#storage.sql);
-    });
+    if (this.#proposal === undefined) this.#storage.kv.put(PROPOSAL_KEY, index);
   }
 
   /** Handles a peer's proposal. Returns this member's own if that is higher. Otherwise returns null, and the member must start now. */
@@ -70,8 +60,7 @@ export class FirstIndex {
   }
 
   async #ask(own: LogIndex): Promise<void> {
-    const answers = this.#askPeers({ proposeFirstIndex: own });
-    const votes = answers.map(async (asked) => voteIn(await asked));
+    const votes = this.#askPeers({ proposeFirstIndex: own }).map(async (asked) => voteIn(await asked));
     const seconded = votes.map(async (vote) => ((await vote) ?? 0) >= own || Promise.reject());
     const chosen = await Promise.any(seconded).then(
       () => own,
@@ -82,23 +71,12 @@ export class FirstIndex {
     );
     this.#chosen ??= chosen;
     if (this.#chosen !== undefined) return;
-    this.arePeersOlder = (await Promise.all(answers)).every((one) => one !== null && isUnknownRequest(one));
     const message =
       "an import has begun to create this group, and a member must respond before that can go on";
     throw httpError(503, "no-leader", message, { outcome: "none" });
   }
 }
 
-export function olderMembersError(): RaftLiteError {
-  const message =
-    "release 0.12 cannot create a group above an export's index: try again after the deployment";
-  return httpError(409, "older-members", message, { outcome: "none" });
-}
-
-/**
- * A peer on 0.12 responds with an error, and has no vote. It stores none, so after its upgrade it could accept a late copy of a
- * proposal that its sender has given up.
- */
 function voteIn(answer: MemberAnswer | null): LogIndex | null {
   return answer !== null && answer.error === undefined ? (answer.value as LogIndex) : null;
 }

@@ -106,7 +106,7 @@ export class ExpiredReads {
     return 0;
   }
 
-  /** Resolves with false if the leader has deleted none of the keys: its clock is behind this node's, or it runs release 0.12. */
+  /** Resolves with false if the leader has deleted none of the keys, because its clock is behind this node's. */
   async #ask(keys: readonly ExpiredKey[], deadline: number): Promise<boolean> {
     // Leave room for the renewals of sessions.
     if (this.#renewals.count >= MAX_WAITING / 2) throw overloadedError(this.#renewals.count);

@@ -51,7 +51,7 @@ interface RenewalRpc {
  * Forwards clients' timer renewals to the leader (leader-timers.ts). A renewal creates no log entry.
  *
  * Reads ask for the deletion of expired keys in the same way (expired-reads.ts), but in RPCs of their own, so that no renewal
- * waits for a commit. A leader of release 0.12 answers such an RPC as a renewal of no timers.
+ * waits for a commit.
  */
 export class Renewals {
   readonly #context: RenewalsContext;

@@ -5,9 +5,9 @@ import { badMessage } from "./fields.ts";
  * The CRC-32 of a whole exchange. TCP's checksum is weak, and every proxy and tunnel computes it anew. A receiver would
  * store an altered entry with a valid row checksum.
  *
- * The checksum is the first field of a JSON exchange, and the first message of a packed one. Release 0.12 skips both and
- * sends neither, so an exchange without a checksum is accepted. Two separate marks announce the checksum, so that damage to
- * one of them does not turn the check off.
+ * The checksum is the first field of a JSON exchange, and the first message of a packed one. An exchange without one is
+ * accepted: it may be hand-written, or come from a release that must be told why it is refused. Two separate marks announce the
+ * checksum, so that damage to one of them does not turn the check off.
  */
 
 const ALTERED = "the RPC does not match its checksum, so it was altered on the way";

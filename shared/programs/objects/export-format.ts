@@ -16,7 +16,7 @@ import { PROTOTYPES } from "./kinds.ts";
  * `state` lists the edits (edits.ts) that replace any state with this one. The list is flat, because a shallow state can have
  * long chains of references, such as a linked list inside a Map. `checksum` is the CRC-32C of `migrations` followed by `state`,
  * both as `JSON.stringify` writes them, so an export survives reformatting. `index` is the log index at which the state was read.
- * It is optional, and outside the checksum, because release 0.12 imports this format without knowing it.
+ * It is outside the checksum, and exports from before release 0.13 lack it.
  */
 const FORMAT = 1;
 

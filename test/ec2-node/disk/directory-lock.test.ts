@@ -103,7 +103,7 @@ describe.runIf(IS_LINUX)("on Linux", () => {
   );
 
   it(
-    "copying the data files drops SQLite's POSIX lock, so the storage retakes it to keep earlier releases out",
+    "copying the data files drops SQLite's POSIX lock, so the storage retakes it to keep out a process that has no other lock",
     { tags: "long" },
     () =>
       afterCopy(async (directory, storage, root) => {

@@ -1,12 +1,9 @@
-import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
-import type { MemberAnswer } from "../../../shared/groups/member-rpc.ts";
-import { FirstIndex } from "../../../worker/groups/first-index.ts";
-import type { PlatformStorage } from "../../../worker/platform/platform-types.ts";
 import { MINUTE, openBackedUpGroups } from "../../support/virtual/backed-up-groups.ts";
 import { pause } from "../../support/virtual/platform.ts";
-import { releasesMissing, unpackRelease } from "../../system/compat/support/release.ts";
+import { importFrom, releasesMissing, unpackRelease } from "../../system/compat/support/release.ts";
+
+type Library = Parameters<ReturnType<typeof openBackedUpGroups>["deploy"]>[1];
 
 const INDEX = 5_000_000_000;
 
@@ -18,35 +15,6 @@ function withExport(use: (site: ReturnType<typeof openBackedUpGroups>, text: str
     const exported = JSON.parse(await site.groups.export("source"));
     expect(exported.index).toBe(index);
     await use(site, JSON.stringify({ ...exported, index: INDEX }, null, 2));
-  });
-}
-
-async function loadOldRelease() {
-  const load = (file: string) => import(pathToFileURL(join(unpackRelease("0.12").folder, file)).href);
-  return { ...(await load("exports/main.ts")), ...(await load("exports/worker.ts")) };
-}
-
-/** Like `withExport`. `rollBack` resets all members, and runs those in `ids` on 0.12. The Worker keeps this release. */
-async function withMixedReleases(
-  use: (
-    site: ReturnType<typeof openBackedUpGroups>,
-    text: string,
-    rollBack: (ids: string) => void,
-  ) => Promise<void>,
-) {
-  const old = await loadOldRelease();
-  await withExport((site, text) => {
-    const { platform } = site;
-    const Present = platform.Class;
-    site.deploy(null, old);
-    const Old = platform.Class;
-    return use(site, text, (ids) => {
-      platform.Class = new Proxy(Old, {
-        construct: (_, [state, env]) =>
-          Reflect.construct(ids.includes(state.id.name[0]) ? Old : Present, [state, env]),
-      });
-      platform.reset();
-    });
   });
 }
 
@@ -149,139 +117,36 @@ test(
     }),
 );
 
-test("a member does not give up its proposal for peers on 0.12, which may accept it after their upgrade", async () => {
-  const kv = new Map<string, unknown>();
-  const storage = {
-    kv: { get: (key: string) => kv.get(key), put: (key: string, value: unknown) => kv.set(key, value) },
-    sql: { exec() {} },
-    transactionSync: (write: () => void) => write(),
-  } as unknown as PlatformStorage;
-  let answer = { error: { code: "unknown-command" } } as MemberAnswer;
-  const member = new FirstIndex(storage, () => [Promise.resolve(answer), Promise.resolve(answer)]);
-  member.propose(100);
-  await expect(member.settle()).rejects.toMatchObject({ code: "no-leader" });
-  answer = { value: 1 };
-  await member.settle();
-  expect(member.value).toBe(1);
-});
-
 test.skipIf(releasesMissing !== null).for([
-  ["request", 2, "ABC"],
-  ["response", 2, "ABC"],
-  ["response", INDEX, "ABC"],
-  ["request", 8, "BC"],
-  ["response", 8, "BC"],
+  ["request", "an upgrade from"],
+  ["response", "an upgrade from"],
+  ["request", "a rollback to"],
+  ["response", "a rollback to"],
 ] as const)(
-  "a rollback to 0.12 at a vote's %s for index %i, of the members %s, loses no write, and the next upgrade heals the group",
+  "a vote that has lost its %s is completed after %s 0.13",
   { tags: "long" },
-  async ([interrupted, index, rolledBack]) => {
-    const old = await loadOldRelease();
-    await withExport(async ({ platform, groups, deploy }, text) => {
-      const stopOnly = (id: string) => {
-        platform.down.clear();
-        platform.stop(id);
-      };
+  async ([lost, change]) => {
+    const old = await importFrom<Library>(unpackRelease("0.13"), "exports/main", "exports/worker");
+    const [before, after] = change === "a rollback to" ? [undefined, old] : [old, undefined];
+    await withExport(async ({ platform, deploy }, text) => {
+      const first = deploy(null, before);
       platform.stop("C");
       platform.onCall = (_, request, phase) => {
-        if (!Object.hasOwn(Object(request), "proposeFirstIndex") || phase !== interrupted) return;
+        if (!Object.hasOwn(Object(request), "proposeFirstIndex") || phase !== lost) return;
         platform.stop("A");
         throw new Error("Network connection lost.");
       };
-      await expect(groups.import("room", text.replace(`${INDEX}`, `${index}`))).rejects.toThrow();
+      await expect(first.import("room", text)).rejects.toThrow();
       platform.onCall = () => undefined;
-      const notes: string[] = [];
-      const Present = platform.Class;
-      const before = deploy(null, old).getByName("room");
-      const Old = platform.Class;
-      platform.Class = new Proxy(Old, {
-        construct: (_, [state, env]) =>
-          Reflect.construct(rolledBack.includes(state.id.name[0]) ? Old : Present, [state, env]),
-      });
-      stopOnly("");
-      if (rolledBack === "BC") {
-        // A asks for the votes again. Then it is cut off from B, before any election.
-        platform.onCall = (name, request) => {
-          const isVote = Object.hasOwn(Object(request), "proposeFirstIndex");
-          if (isVote && name.startsWith("B")) void pause(500).then(() => platform.stop("B"));
-          else if (typeof request === "string" && name.startsWith("B"))
-            throw new Error("Network connection lost.");
-        };
-        await before.note("first").then(
-          () => notes.push("first"),
-          () => undefined,
-        );
-        platform.onCall = () => undefined;
-      }
-      for (const id of ["B", "", "A"]) {
-        stopOnly(id);
+      const room = deploy(null, after).getByName("room");
+      const downs = ["C", "", "A", "B"];
+      for (const id of downs) {
+        platform.down.clear();
+        platform.stop(id);
         await pause(MINUTE);
-        await before.note(`without ${id}`).then(
-          () => notes.push(`without ${id}`),
-          () => undefined,
-        );
+        expect(await room.note(id)).toBeGreaterThan(INDEX);
       }
-      const after = deploy(null).getByName("room");
-      for (const id of ["", "A", "B", "C"]) {
-        stopOnly(id);
-        await pause(MINUTE);
-        await after.note(`later without ${id}`);
-      }
-      expect(await after.notes()).toEqual(expect.arrayContaining(notes));
-      if (interrupted === "response") expect(notes.slice(-2)).toEqual(["without ", "without A"]);
+      expect(await room.notes()).toEqual(downs);
     });
   },
-);
-
-test.skipIf(releasesMissing !== null).for(["A", "B", "C", "AB", "AC", "BC", "ABC"])(
-  "with the members %s on 0.12, an import creates a group above its index, or succeeds after the upgrade",
-  { tags: "long" },
-  (ids) =>
-    withMixedReleases(async ({ platform, groups, room }, text, rollBack) => {
-      rollBack(ids);
-      if (ids.length > 1) {
-        const refusal = { code: "older-members", status: 409, details: { outcome: "none" } };
-        let calls = 0;
-        platform.onCall = () => void calls++;
-        await expect(groups.import("room", text)).rejects.toMatchObject(refusal);
-        expect(calls).toBeLessThan(20);
-        rollBack("");
-      }
-      await groups.import("room", text);
-      rollBack("");
-      expect(await room.note("new")).toBeGreaterThan(INDEX);
-    }),
-);
-
-test.skipIf(releasesMissing !== null)("members on 0.12 import into an existing group", { tags: "long" }, () =>
-  withMixedReleases(async ({ groups, room }, text, rollBack) => {
-    rollBack("ABC");
-    await room.note("replaced");
-    await groups.import("room", text);
-    expect(await room.notes()).toEqual(["old"]);
-  }),
-);
-
-test.skipIf(releasesMissing !== null).for(["", "C"])(
-  "an import creates a group above its index if the first proposer is rolled back to 0.12, with the member '%s' down",
-  { tags: "long" },
-  (id) =>
-    withMixedReleases(async ({ platform, groups, room }, text, rollBack) => {
-      rollBack("");
-      platform.onCall = (_, request) => {
-        if (!Object.hasOwn(Object(request), "proposeFirstIndex")) return;
-        // The request to the other peer is lost too.
-        platform.onCall = () => {
-          platform.onCall = () => undefined;
-          throw new Error("Network connection lost.");
-        };
-        rollBack("A");
-        platform.stop(id);
-        throw new Error("Network connection lost.");
-      };
-      const returned = pause(10_000).then(() => platform.down.clear());
-      const [{ status }] = await Promise.allSettled([groups.import("room", text), returned]);
-      if (status === "rejected") await groups.import("room", text);
-      if (id === "") expect(status).toBe("fulfilled");
-      expect(await room.note("new")).toBeGreaterThan(INDEX);
-    }),
 );

@@ -41,7 +41,7 @@ export interface RaftObjectBackups {
    * Saves the group's state as an undo copy, and replaces it with a backup. Every acknowledged command is in that copy, or is
    * applied after the restore. Meanwhile commands wait for up to 5 s, and reads go on.
    *
-   * Rejects with `no-backup` 404, `restore-conflict` 409, `older-members` 409 or an error of `import`. Nothing has changed then,
+   * Rejects with `no-backup` 404, `restore-conflict` 409 or an error of `import`. Nothing has changed then,
    * unless `details.outcome` is "unknown". In that case, `details.undo` has the undo copy's key.
    */
   restore(name: string, source: RestoreSource): Promise<RestoreResult>;

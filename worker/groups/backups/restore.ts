@@ -1,8 +1,7 @@
 import { hasCode, RaftLiteError } from "../../../shared/errors.ts";
 import { MEMBER_IDS, SILENCE_MS } from "../../../shared/groups/defaults.ts";
-import type { HeldState, MemberAnswer } from "../../../shared/groups/member-rpc.ts";
-import { isUnknownRequest, valueOrThrow } from "../../../shared/groups/member-rpc.ts";
-import { httpError } from "../../../shared/http/http-error.ts";
+import type { HeldState } from "../../../shared/groups/member-rpc.ts";
+import { valueOrThrow } from "../../../shared/groups/member-rpc.ts";
 import { guardImport } from "../../../shared/programs/objects/export-format.ts";
 import { withTimeout } from "../../platform/with-timeout.ts";
 import { RESTORE_ATTEMPTS, RESTORE_PAUSE_MS } from "../defaults.ts";
@@ -40,7 +39,7 @@ async function restoreOnce(
   const { undo, index } = await saveUndoCopy(target, bucket, firstIndex);
   const restoreState = guardImport(bytes, index);
   try {
-    resultOf(await askLeader(target, firstIndex, true, (call) => ({ restoreState, call })));
+    valueOrThrow(await askLeader(target, firstIndex, true, (call) => ({ restoreState, call })));
     return undo;
   } catch (cause) {
     if (!(cause instanceof RaftLiteError) || cause.status < 500 || cause.details.outcome === "none")
@@ -60,7 +59,7 @@ async function saveUndoCopy(
   firstIndex: number,
 ): Promise<{ undo: string | null; index: number }> {
   const answer = await askLeader(target, firstIndex, false, () => ({ holdCommands: true }));
-  const { bytes, index } = resultOf(answer) as HeldState;
+  const { bytes, index } = valueOrThrow(answer) as HeldState;
   try {
     return { undo: bytes && (await bucket.save(target.name, bytes, Date.now(), true)), index };
   } catch (error) {
@@ -70,10 +69,4 @@ async function saveUndoCopy(
     await withTimeout(SILENCE_MS, Promise.allSettled(released));
     throw error;
   }
-}
-
-function resultOf(answer: MemberAnswer): unknown {
-  if (!isUnknownRequest(answer)) return valueOrThrow(answer);
-  const message = "the group's leader runs a release that cannot restore safely: finish the deployment";
-  throw httpError(409, "older-members", message, { outcome: "none" });
 }

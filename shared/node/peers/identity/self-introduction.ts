@@ -107,13 +107,13 @@ export class SelfIntroduction {
     const otherAddresses = (joins && this.#options.otherAddresses?.()) ?? [];
     this.#made = {
       version,
-      // Earlier releases read `level` as all cluster versions up to it, and would raise a cluster with a store to an object's
+      // Peers read `level` as all cluster versions up to it, and would raise a cluster with a store to an object's
       // cluster version.
       ...(knownClusterVersion >= CLUSTER_VERSION_WITH_EXPIRY
         ? { level: AUTOMATIC_CLUSTER_VERSION, extraLevel: knownClusterVersion }
         : { level: knownClusterVersion }),
       release: RELEASE,
-      ...(stateMachineVersion > 1 && { stateMachineVersion, asksForVersion: true }),
+      ...(stateMachineVersion > 1 && { stateMachineVersion }),
       clusterId,
       id,
       storeId,

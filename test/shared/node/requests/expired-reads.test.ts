@@ -278,7 +278,7 @@ test("a follower whose clock is ahead expires nothing", async () => {
   expect([await world.answer(new Waiting(read)), world.leader.raft.lastIndex]).toEqual([1, index]);
 });
 
-test("a leader that ignores the request, as release 0.12 does, does not hold up the read", async () => {
+test("a leader that deletes none of the keys does not hold up the read", async () => {
   const world = await cluster();
   await expire(world);
   const { answer } = Renewals.prototype;
