@@ -29,26 +29,46 @@ export function withoutHopHeaders(response: Response): Response {
 }
 
 /**
+ * node:http keeps every request until its connection closes, and stops reading only when responses pile up. Ignored requests
+ * get none, so a client that keeps sending them behind a blocking read would fill the memory.
+ */
+const MAX_IGNORED_REQUESTS = 1_000;
+
+/**
  * Ends connections of node:http without leaving an executed request unanswered. node:http starts pipelined requests at once,
  * but drops their responses after one with `connection: close`. So that header goes on the newest request's response.
  */
 export class LastResponses {
-  /** By connection: the response to its newest request, or null once the connection is ending. */
-  readonly #newest = new WeakMap<Socket, ServerResponse | null>();
+  /** By connection: the response to its newest request. */
+  readonly #newest = new WeakMap<Socket, ServerResponse>();
+  /** The connections that are ending, and how many requests have arrived on each since. */
+  readonly #ignored = new WeakMap<Socket, number>();
 
-  /** Returns false if the request comes after its connection's last response, and must not be executed. */
-  admit({ socket }: IncomingMessage, res: ServerResponse): boolean {
-    if (this.#newest.get(socket) === null) return false;
-    this.#newest.set(socket, res);
-    return true;
+  /** Returns false if the request comes after its connection's last response. It is then discarded, and must not be executed. */
+  admit(req: IncomingMessage, res: ServerResponse): boolean {
+    const { socket } = req;
+    const ignored = this.#ignored.get(socket);
+    if (ignored === undefined) {
+      this.#newest.set(socket, res);
+      return true;
+    }
+    this.#ignored.set(socket, ignored + 1);
+    if (ignored < MAX_IGNORED_REQUESTS) req.resume();
+    else socket.destroy();
+    return false;
+  }
+
+  isEnding(socket: Socket): boolean {
+    return this.#ignored.has(socket);
   }
 
   /** Closes the connection when all admitted requests are answered. At least one must be unanswered. */
   end(socket: Socket): void {
-    const last = this.#newest.get(socket);
-    this.#newest.set(socket, null);
+    if (this.isEnding(socket)) return;
+    this.#ignored.set(socket, 0);
+    const last = this.#newest.get(socket)!;
     // A pipelined response may be complete already, and only wait for the responses before it.
-    if (last?.headersSent) last.once("finish", () => socket.destroySoon());
-    else if (last) last.shouldKeepAlive = false;
+    if (last.headersSent) last.once("finish", () => socket.destroySoon());
+    else last.shouldKeepAlive = false;
   }
 }

@@ -12,6 +12,8 @@ import type { NodeExchange } from "./http-host.ts";
 export class MalformedRequests {
   /** By connection: the requests that were read and are not answered yet, in their order. */
   readonly #unanswered = new WeakMap<Duplex, NodeExchange[]>();
+  /** The responses after which a connection with a parse error is closed. */
+  readonly #closing = new WeakSet<ServerResponse>();
 
   note(req: IncomingMessage, res: ServerResponse): void {
     const { socket } = req;
@@ -22,17 +24,31 @@ export class MalformedRequests {
     res.once("close", () => exchanges.splice(exchanges.indexOf(exchange), 1));
   }
 
-  /** Handles a parse error on a connection. Nothing more is read from that connection. */
+  hasUnanswered(socket: Duplex): boolean {
+    return (this.#unanswered.get(socket)?.length ?? 0) > 0;
+  }
+
+  /** Handles a parse error on a connection. node:http reports the error again for all further input, and executes none of it. */
   refuse(error: NodeJS.ErrnoException, socket: Duplex): void {
-    const whole = this.#unanswered.get(socket)?.findLast(({ req }) => req.complete);
-    if (whole !== undefined) {
-      whole.res.once("close", () => socket.destroy());
+    const owed = this.#unanswered.get(socket)?.findLast((exchange) => !waitsForBody(exchange));
+    if (owed !== undefined) {
+      if (!this.#closing.has(owed.res)) {
+        this.#closing.add(owed.res);
+        owed.res.once("close", () => socket.destroy());
+        // The route may still begin to read the body, which will never end.
+        if (!owed.req.complete) owed.req.once("resume", () => this.refuse(error, socket));
+      }
       // The client hung up within a request. End the connection, as node:http does after a complete one, so that an earlier
       // blocking read stops waiting.
       if (socket.readableEnded) socket.end();
     } else if (!socket.writable || error.code === "ECONNRESET") socket.destroy();
     else socket.end(replyTo(error));
   }
+}
+
+/** Such a request is not executed before its body is complete. Any other may be: a DELETE does not wait for its body. */
+function waitsForBody({ req, res }: NodeExchange): boolean {
+  return !req.complete && !res.headersSent && req.listenerCount("data") > 0;
 }
 
 function replyTo(error: NodeJS.ErrnoException): string {

@@ -1,3 +1,4 @@
+import type { ServerResponse } from "node:http";
 import { Agent, request } from "node:http";
 import { Server } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -7,8 +8,10 @@ import type { HttpServer } from "../../../ec2-node/http/server.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { createHandler } from "../../../shared/http/handler.ts";
+import type { HttpRequest } from "../../../shared/http/request.ts";
 import type { NodeApi } from "../../../shared/node/api.ts";
 import { EMPTY_STORE, fakeNode } from "../../shared/http/support.ts";
+import { POLLING } from "../../support/until.ts";
 import { RawClient } from "./raw-client.ts";
 
 const servers: HttpServer[] = [];
@@ -255,6 +258,33 @@ describe("invalid bytes after a request", () => {
       expect(await client.end()).toMatch(/^HTTP\/1\.1 200 .*true$/s);
     },
   );
+
+  test("a write that does not wait for its body gets its own response if that body is invalid", async () => {
+    const result = { ok: true, results: [{ ok: true, ModifyIndex: 7 }] };
+    const execute = () => nextTurn({ index: 7, ordinal: 0, term: 3, leader: "A", result });
+    const client = new RawClient((await serve(fakeNode({ execute }))).port);
+    client.send("DELETE /v1/kv/x HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\nnonsense\r\n");
+    expect(await client.receive(/\r\n\r\n/)).toMatch(/^HTTP\/1\.1 200 /);
+    client.socket.destroy();
+  });
+
+  test("further input after invalid bytes adds no work to the request that is in flight", async () => {
+    const responses: ServerResponse[] = [];
+    const handler = (request: HttpRequest) => {
+      responses.push(nodeExchange(request)!.res);
+      return new Promise<Response>(() => {});
+    };
+    const server = await listen({ host: "127.0.0.1", port: 0, handler });
+    servers.push(server);
+    const client = new RawClient(server.port);
+    const sendAndWait = async (text: string) => {
+      client.send(text);
+      await vi.waitUntil(() => responses[0]?.req.socket.bytesRead === client.socket.bytesWritten, POLLING);
+      return responses[0]!.listenerCount("close");
+    };
+    const listeners = await sendAndWait("GET /held HTTP/1.1\r\nhost: x\r\n\r\nnot HTTP\r\n");
+    expect(await sendAndWait("x".repeat(1 << 20))).toBe(listeners);
+  });
 
   test("invalid bytes get an error response if no request is in flight, or if they are in that request's body", async () => {
     const server = await serve();
