@@ -27,6 +27,8 @@ export const RECEIPTS_HEADER = "raft-lite-receipts";
 export const RECEIPT_STATUS = 102;
 
 const HEADER_BYTES = 7;
+/** About what a Buffer takes besides its bytes. */
+const CHUNK_OVERHEAD_BYTES = 256;
 const TEXT = 0;
 const BYTES = 1;
 
@@ -71,6 +73,11 @@ export class PeerFrameReader {
     return this.#size > 0;
   }
 
+  /** The memory that the unfinished frame takes. */
+  get heldBytes(): number {
+    return this.#size + this.#parts.length * CHUNK_OVERHEAD_BYTES;
+  }
+
   push(chunk: Buffer): void {
     if (this.#broken) return;
     this.#parts.push(chunk);
@@ -98,7 +105,8 @@ export class PeerFrameReader {
       at = end;
     }
     if (at === bytes.length) return;
-    this.#parts = [bytes.subarray(at)];
+    // A view would keep the frames before it in memory.
+    this.#parts = [at === 0 ? bytes : Buffer.from(bytes.subarray(at))];
     this.#size = bytes.length - at;
   }
 

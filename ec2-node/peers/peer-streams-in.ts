@@ -17,6 +17,7 @@ import {
   RECEIPTS_HEADER,
 } from "./peer-frames.ts";
 import { TCP_KEEP_ALIVE_MS } from "./transport.ts";
+import { UnfinishedFrames } from "./unfinished-frames.ts";
 
 export interface PeerStreamsInOptions {
   /** The cluster secret. If set, a peer must present it to open a stream. */
@@ -56,6 +57,7 @@ export class PeerStreamsIn {
   readonly #guard: Guard;
   /** The authorization header with which each connection was opened. */
   readonly #shown = new WeakMap<Socket, string>();
+  readonly #unfinished = new UnfinishedFrames();
   #closed = false;
 
   constructor(options: PeerStreamsInOptions) {
@@ -125,6 +127,7 @@ export class PeerStreamsIn {
       frame: (_status, body) => {
         clearTimeout(timer);
         timer = undefined;
+        this.#unfinished.release(socket);
         // Close the connection if the sender exceeds the announced limit of RPCs in flight, because it then does not follow
         // this protocol.
         if (rpcs.length >= MAX_PIPELINED_RPCS || socket.destroyed || isWithdrawn()) {
@@ -151,7 +154,8 @@ export class PeerStreamsIn {
     const read = (chunk: Buffer) => {
       bytesRead += chunk.length;
       reader.push(chunk);
-      if (!reader.isMidFrame) return;
+      if (!reader.isMidFrame || socket.destroyed) return;
+      this.#unfinished.hold(socket, reader.heldBytes);
       timer = timer?.refresh() ?? setTimeout(() => socket.destroy(), FRAME_SILENCE_MS);
       if (isReceiptDue) return;
       // The progress receipt is deferred, so that one receipt covers all chunks that have arrived together.
@@ -165,6 +169,7 @@ export class PeerStreamsIn {
     socket.on("error", () => socket.destroy());
     socket.on("close", () => {
       clearTimeout(timer);
+      this.#unfinished.release(socket);
       this.#open.delete(socket);
     });
     socket.write(UPGRADED);
