@@ -66,6 +66,23 @@ export function secretTest(secret: CredentialText): (request: HttpRequest) => bo
   };
 }
 
+/** Returns a test of whether a request carries one of the tokens, or the secret. Where none is set, no credential is valid. */
+export function credentialTest(
+  options: Pick<AuthOptions, "secret" | "token">,
+): (request: HttpRequest) => boolean {
+  const { secret, token } = options;
+  if (token === undefined) return secret === undefined ? () => false : secretTest(secret);
+  const authenticate = guards({ secret, token }).client;
+  return (request) => {
+    try {
+      authenticate(request);
+      return true;
+    } catch {
+      return false;
+    }
+  };
+}
+
 /** A hint added to the error for a missing or wrong secret. The rejected node logs the response, so its operator sees the hint. */
 const SECRET_HINT = "; give every node the same secret, with --secret-file or RAFT_SECRET";
 

@@ -18,8 +18,9 @@ export function isMarked(headers: SenderHeaders): boolean {
 /**
  * Recognises a browser's request that has neither `Origin` nor a `Sec-Fetch` header. Browsers send a same-origin GET to a
  * host name that way over plain HTTP, so this is how a page reads a node after DNS rebinding. The sign is `Accept-Language`,
- * which a page can change but not leave out. The fetch of Node and of Deno sends that header too, so they are excluded by
- * headers that no page can set: Node by `Sec-Fetch-Mode`, Deno by its `Accept-Encoding`.
+ * which a page can change but not leave out. The fetch of Node and of Deno sends that header too, and is excluded where it
+ * adds one that no page can set: `Sec-Fetch-Mode`, or Deno's `Accept-Encoding`. Node adds none for a host name over plain
+ * HTTP, so its requests need the exceptions of page-rules.ts.
  */
 export function isUnmarkedBrowser(headers: SenderHeaders): boolean {
   return (

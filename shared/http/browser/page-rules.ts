@@ -20,6 +20,10 @@ export interface PageRules extends PageOptions {
    * wake a quiesced cluster.
    */
   readonly members: (request: HttpRequest) => readonly string[];
+  /** Whether the request is safe under every host name: it has a valid credential, or its response is public. */
+  readonly passesUnderAnyName?: ((request: HttpRequest) => boolean) | undefined;
+  /** If true, names that no public DNS server can answer for are accepted too, such as those of Compose and Kubernetes. */
+  readonly acceptsPrivateNames?: boolean | undefined;
   /** How this host recognises a browser's request. Default: `isFromBrowser` (browser-request.ts). */
   readonly isFromBrowser?: ((headers: HttpRequest["headers"]) => boolean) | undefined;
   /** How the user adds a value to one of the settings, for error messages. Default: the flags of `raft-lite node`. */
@@ -48,7 +52,7 @@ export function admitPage(request: HttpRequest, rules: PageRules): string | null
   const host = parsed(`http://${headers.get("host") ?? parsed(request.url)?.host}`);
   const members = () => rules.members(request).flatMap((address) => parsed(address) ?? []);
   // The host name is checked first, because after DNS rebinding the browser treats the attacker's page as same-origin.
-  if (host === null || !isOwnName(host.hostname, rules, members)) {
+  if (host === null || !(isOwnName(host.hostname, rules, members) || rules.passesUnderAnyName?.(request))) {
     throw refused(rules, headers, hostMessage(host, rules));
   }
   const site = headers.get("sec-fetch-site");
@@ -66,8 +70,17 @@ export function admitPage(request: HttpRequest, rules: PageRules): string | null
   throw refused(rules, headers, siteMessage(siteOf(headers), rules));
 }
 
-function isOwnName(name: string, { hostNames = [] }: PageRules, members: () => readonly URL[]): boolean {
-  return isAddress(name) || hostNames.includes(name) || members().some(({ hostname }) => hostname === name);
+const PRIVATE_NAME = /^[^.]+$|\.(?:internal|svc|cluster\.local)\.?$/;
+
+function isOwnName(name: string, rules: PageRules, members: () => readonly URL[]): boolean {
+  if (isAddress(name) || (rules.acceptsPrivateNames === true && PRIVATE_NAME.test(name))) return true;
+  return rules.hostNames?.includes(name) === true || members().some(({ hostname }) => hostname === name);
+}
+
+/** Whether the request reads one of `paths`. */
+export function isReadOf({ method, url }: HttpRequest, paths: readonly string[]): boolean {
+  const path = parsed(url)?.pathname.replace(/\/$/, "");
+  return (method === "GET" || method === "HEAD") && path !== undefined && paths.includes(path);
 }
 
 /**

@@ -97,7 +97,7 @@ describe("which requests use the fast path, the HTTP parser that bypasses node:h
       "a client's usual headers",
       get("/v1/kv/x", "user-agent: curl/8.0 (x; y)", "accept: */*", "connection: keep-alive"),
     ],
-    ["Node's fetch", get("/v1/kv/x", "accept-language: *", "sec-fetch-mode: cors")],
+    ["a language beside a fetch mode", get("/v1/kv/x", "accept-language: *", "sec-fetch-mode: cors")],
     ["an IPv6 address as Host", get("/v1/kv/x").replace("host: n", "host: [::1]:8000")],
   ])("the HTTP fast path handles this request without node:http: %s", (_what, text) =>
     expect(head(text)).toBe("request"),

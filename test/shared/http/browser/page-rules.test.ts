@@ -36,11 +36,8 @@ describe("requests that do not come from a browser", () => {
     ["curl's", { accept: "*/*", "user-agent": "curl/8.5.0" }],
     ["a load balancer", { "x-forwarded-for": "10.0.0.9" }],
     ["Consul's client for Go", { "accept-encoding": "gzip" }],
-    [
-      "Node's fetch",
-      { "accept-language": "*", "sec-fetch-mode": "cors", "accept-encoding": "gzip, deflate" },
-    ],
-    ["Deno's fetch", { accept: "*/*", "accept-language": "*", "accept-encoding": "gzip,br" }],
+    ["a Sec-Fetch-Mode without a Sec-Fetch-Site", { "accept-language": "*", "sec-fetch-mode": "cors" }],
+    ["an Accept-Encoding that no browser sends", { "accept-language": "*", "accept-encoding": "gzip,br" }],
     [
       "a client with a Mozilla user agent",
       { "user-agent": "Mozilla/5.0 (Windows NT 10.0; en-US) PowerShell/7.4.0" },

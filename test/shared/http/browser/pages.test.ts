@@ -10,6 +10,10 @@ const HOST = { host: "127.0.0.1:8000" };
 const EVIL = { ...HOST, origin: "http://evil.example" };
 /** The origin from which another cluster member serves its web page. */
 const MEMBER = "http://127.0.0.1:8001";
+const REBOUND = [
+  { host: "evil.example:8000", "sec-fetch-site": "same-origin" },
+  { host: "evil.example:8000", origin: "http://evil.example:8000" },
+];
 const TOOLS = "https://tools.example";
 
 const ROUTES = [
@@ -70,8 +74,8 @@ describe.each(FACES)("%s", (_name, openFace) => {
       EVIL,
       { ...EVIL, "access-control-request-method": "POST" },
       { ...HOST, "sec-fetch-site": "cross-site" },
-      { host: "evil.example:8000", "sec-fetch-site": "same-origin" },
-      { host: "evil.example:8000", origin: "http://evil.example:8000" },
+      // Probes pass under any host name.
+      ...(path === "/health" ? [{ ...EVIL, host: "raft.example" }] : REBOUND),
     ]) {
       const reply = await face.call(method, path, bodyOf(method), headers);
       expect(reply.status).toBe(403);
@@ -130,6 +134,28 @@ describe.each(FACES)("%s", (_name, openFace) => {
     const { face } = await open({ pages: { hostNames: ["raft.example"] } });
     const headers = { host: "raft.example", origin: "http://raft.example" };
     expect((await face.call("PUT", "/v1/kv/x", "5", headers)).status).toBe(200);
+  });
+
+  test("a token passes under any host name, but not from another site", async () => {
+    const token = "t".repeat(32);
+    const { face } = await open({ token });
+    const put = async (headers: object) =>
+      (
+        await face.call("PUT", "/v1/kv/x", "5", {
+          ...REBOUND[1],
+          authorization: `Bearer ${token}`,
+          ...headers,
+        })
+      ).status;
+    expect(await put({})).toBe(200);
+    expect(await put({ authorization: "Bearer wrong" })).toBe(403);
+    expect(await put({ origin: TOOLS.replace("tools", "other") })).toBe(403);
+  });
+
+  test("a program's own route for another method at /health stays closed to a rebound page", async () => {
+    const { face } = await open({ fetch: () => new Response("private") });
+    expect((await face.call("GET", "/health", null, REBOUND[0])).status).toBe(200);
+    expect((await face.call("POST", "/health", "", REBOUND[0])).status).toBe(403);
   });
 
   test("the peer routes reject all browser requests", async () => {
