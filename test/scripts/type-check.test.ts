@@ -32,8 +32,8 @@ test("`tsc -b` checks every TypeScript file", { tags: "long" }, () => {
     path.endsWith(".json") ? path : join(path, "tsconfig.json"),
   );
   const checked = new Set(configs.flatMap(sourcesOf));
-  // The programs of 0.12 are frozen, and `test:package` checks them against the package.
-  const exclude = ["**/node_modules", "dist", "test/package/programs-0.12", "**/worker-configuration.d.ts"];
+  // The programs of 0.13 are frozen, and `test:package` checks them against the package.
+  const exclude = ["**/node_modules", "dist", "test/package/programs-0.13", "**/worker-configuration.d.ts"];
   const sources = globSync("**/*.{ts,tsx,mts,cts}", { cwd: CHECKOUT, exclude });
   expect(sources).toContain(join("examples", "seats", "src", "index.ts"));
   expect(sources.filter((file) => !checked.has(file))).toEqual([]);

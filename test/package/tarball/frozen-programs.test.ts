@@ -12,9 +12,9 @@ import { until } from "../../support/until.ts";
 import { DeployedWorker } from "./deployed-worker.ts";
 import { Project, run } from "./project.ts";
 
-/** Compiles and runs the programs of release 0.12's manual and examples with the installed package. */
+/** Compiles and runs the programs of release 0.13's manual and examples with the installed package. */
 
-const FROZEN = join(CHECKOUT, "test/package/programs-0.12");
+const FROZEN = join(CHECKOUT, "test/package/programs-0.13");
 
 interface UpgradeStep {
   /** A quotation from the changelog's row for this break. */
@@ -89,7 +89,7 @@ test("the tests of the seats example and of the guides pass", () => {
   const env = Object.entries(process.env).filter(([name]) => !name.startsWith("VITEST"));
   const words = ["run", "--maxWorkers=1", "--reporter=default"];
   const output = run(tool("vitest"), words, project.directory, { ...Object.fromEntries(env), NO_COLOR: "1" });
-  expect(output).toMatch(/Tests +16 passed/);
+  expect(output).toMatch(/Tests +17 passed/);
 });
 
 describe.concurrent("the client", () => {

@@ -229,15 +229,6 @@ describe("the `defineObject` guide", () => {
     expect(shell("wrangler deploy --dry-run", site)).toMatch(/env\.COPIES \(show-copies\)/);
   });
 
-  test("the backup recipe of 0.12 backs up and restores groups, also when R2, an import or the alarm fails", () => {
-    const recipe = join(project, "recipe");
-    onTestFinished(() => rmSync(recipe, { recursive: true, force: true }));
-    cpSync(join(CHECKOUT, "test/package/programs-0.12/workers/backups"), recipe, { recursive: true });
-    cpSync(join(folder, "vitest.config.ts"), join(recipe, "vitest.config.ts"));
-    cpSync(join(import.meta.dirname, "backup-recipe.txt"), join(recipe, "test/backups.test.js"));
-    expect(shell("vitest run", recipe)).toMatch(/Tests +15 passed/);
-  });
-
   test("the guide's door tells its group who is there", async ({ sandbox }) => {
     const config = JSON.parse(settings);
     const storage = config.exports.Show;

@@ -5,9 +5,7 @@ const client = createClient({
 });
 
 const { modifyIndex } = await client.put("greeting", "hello");
-const entry = await client.get("greeting");
-console.log(entry?.text()); // hello
-console.log(entry?.modifyIndex === modifyIndex); // true
+console.log((await client.get("greeting"))?.modifyIndex === modifyIndex); // true
 
 // Write only if the key is unchanged.
 console.log((await client.put("greeting", "hi", { cas: modifyIndex })).ok); // true

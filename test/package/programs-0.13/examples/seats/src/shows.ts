@@ -13,6 +13,7 @@ export const shows = createRaftGroups(DurableObject, {
   binding: "SHOWS",
   machine: show,
   alarm: (group) => group.expire(),
+  backups: { bucket: "COPIES", keepMs: 30 * 86_400_000 },
   async authorize(request, name, method = "", argument) {
     // All that is not listed below needs the admin token, because other routes can delete or download a show.
     if (isAdmin(request)) return true;

@@ -8,5 +8,5 @@ await client.put("config", "red");
 for await (const { entry } of client.watch("config")) {
   console.log(entry?.text()); // red, then blue
   if (entry?.text() === "blue") break;
-  await client.put("config", "blue", { cas: entry?.modifyIndex });
+  await client.put("config", "blue", { cas: entry?.modifyIndex ?? 0 });
 }

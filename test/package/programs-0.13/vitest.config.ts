@@ -13,6 +13,7 @@ export default defineConfig({
       "examples/seats",
       inWorkerd("objects"),
       inWorkerd("backups"),
+      inWorkerd("backup-recipe"),
       { test: { name: "node", dir: "node", testTimeout: 60_000 } },
     ],
   },

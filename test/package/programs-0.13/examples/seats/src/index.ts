@@ -1,6 +1,7 @@
 import { RaftLiteError } from "raft-lite";
+import { serveBackups } from "./backups.ts";
 import { NAMES, shows } from "./shows.ts";
-import { issueToken, signIn, signOut, userOf } from "./users.ts";
+import { isAdmin, issueToken, signIn, signOut, userOf } from "./users.ts";
 
 export class Show extends shows.Member {}
 
@@ -19,12 +20,16 @@ export default {
   },
 } satisfies ExportedHandler<Env>;
 
-/** A route of the Worker's own, which the page does not need. `getByName` asks no `authorize`, so it checks the user itself. */
+/** The Worker's own routes, which the page does not need. Only `shows.fetch` asks `authorize`, so these check the user themselves. */
 async function serveShow(request: Request, pathname: string): Promise<Response> {
-  const [, name = "", action] = /^\/shows\/(\w+)(\/hold)?$/.exec(pathname) ?? [];
+  const [, name = "", action] = /^\/shows\/(\w+)(\/hold|\/backups|\/restore)?$/.exec(pathname) ?? [];
   if (!NAMES.includes(name)) return problem(404, "there is no such show");
   const group = shows.getByName(name);
   try {
+    if (action === "/backups" || action === "/restore")
+      return isAdmin(request)
+        ? await serveBackups(request, name, action)
+        : problem(403, "only for the admin");
     if (request.method !== "POST") return Response.json(await group.seats());
     const body = (await request.json().catch(() => null)) as { seat: string } | null;
     const who = await userOf(request);
