@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { repeatable } from "../../../worker/front/resending.ts";
+import { hedgeOf, repeatable } from "../../../worker/front/resending.ts";
 import { ask, leaderOf, ORIGIN } from "../support/cluster.ts";
 import { problemOf, Stage } from "../support/stage.ts";
 
@@ -55,12 +55,13 @@ it("a group's deletion refuses an unknown parameter", async () => {
   expect(await stage.get("key")).toBe("1");
 });
 
-it("the front repeats a write with its key in ?timeout, and leaves a program's own route alone", async () => {
-  const headers = { ...newKey(), "content-length": "1" };
-  const urlOf = async (path: string) =>
-    (await repeatable(new Request(ORIGIN + path, { method: "PUT", body: "1", headers })))!().url;
-  expect(await urlOf("/v1/kv/a?timeout=2s")).toBe(
-    `${ORIGIN}/v1/kv/a?timeout=2000-call-${headers["idempotency-key"]}`,
-  );
-  expect(await urlOf("/own")).toBe(`${ORIGIN}/own`);
+it("the front hedges a write with a key in the header, but not at a program's own route", async () => {
+  const hedged = async (path: string, key: Record<string, string>) => {
+    const headers = { ...key, "content-length": "1" };
+    const copy = await repeatable(new Request(ORIGIN + path, { method: "PUT", body: "1", headers }));
+    return (await hedgeOf(copy!))?.();
+  };
+  const key = newKey();
+  expect((await hedged("/v1/kv/a", key))?.headers.get("idempotency-key")).toBe(key["idempotency-key"]);
+  expect([await hedged("/v1/kv/a", {}), await hedged("/own", key)]).toEqual([undefined, undefined]);
 });
