@@ -161,3 +161,9 @@ test.each([-1, 1.5, 2 ** 31, Number.NaN, "7" as unknown as number])(
 test("a disk that stays full until fault injection ends is not a liveness violation", async () => {
   expect((await runSeed(3500, { objects: false })).failure).toBeNull();
 });
+
+test("an unknown option is rejected", async () => {
+  await expect(
+    simulate(() => new Counter(), new Adders(), { seed: 1, faultrate: 2 } as never),
+  ).rejects.toThrow("use faultRate");
+});

@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
+import type { KnownOptions, OptionHint } from "../../util/known-options.ts";
 import type { StandardSchema } from "../../util/standard-schema.ts";
 import { isSchema } from "../../util/standard-schema.ts";
 import type {
@@ -9,7 +10,13 @@ import type {
   ReadMakers,
   StateMachineDefinition,
 } from "../define-state-machine.ts";
-import { checkCommandName, commandMakers, defineStateMachine, readMakers } from "../define-state-machine.ts";
+import {
+  checkCommandName,
+  checkOptions,
+  commandMakers,
+  defineStateMachine,
+  readMakers,
+} from "../define-state-machine.ts";
 import type { CommandMoment } from "../deterministic-run.ts";
 import type { LegacyProgram } from "./legacy-state.ts";
 import { ObjectMachine } from "./object-machine.ts";
@@ -76,6 +83,24 @@ type SchemasOfMethods<Handlers, Reads, Schemas> =
 
 const DEFAULT_MAX_STATE_BYTES = 8_000_000;
 
+const DEFINITION: KnownOptions<ObjectDefinition<unknown, unknown>> = {
+  initial: true,
+  commands: true,
+  reads: true,
+  alarmAt: true,
+  migrations: true,
+  legacy: true,
+  maxStateBytes: true,
+  remote: true,
+  schemas: true,
+};
+const MIGRATION: KnownOptions<Migration> = { tag: true, up: true };
+const HINTS: readonly OptionHint[] = [
+  [/^schema/, "use schemas"],
+  [/^migrat/, "use migrations"],
+  [/^alarm/, "use alarmAt here, and pass alarm to startNode, createRaftGroups or createRaftObject"],
+];
+
 /**
  * Defines a replicated object from plain functions. The leader runs each handler once and replicates the resulting changes,
  * so deploying new code never alters state that has already been written.
@@ -134,6 +159,7 @@ function checkDefinition(
   for (const name of ["encode", "decode"])
     if (name in definition)
       throw badDefinition(`defineObject does not support ${name}: its state is plain data`);
+  checkOptions("defineObject", definition, DEFINITION, HINTS);
   for (const [name, handler] of Object.entries(commands)) {
     checkCommandName(name);
     if (typeof handler === "object" && handler?.since !== undefined)
@@ -199,6 +225,7 @@ function checkMigrations(migrations: readonly Migration[]): Migration[] {
     if (migrations.findIndex((one) => one.tag === tag) < at)
       throw badDefinition(`duplicate migration tag "${tag}"`);
     checkFunction(up, `"up" of migration "${tag}"`);
+    checkOptions(`migration "${tag}"`, migration, MIGRATION);
     return { tag, up: up! };
   });
 }
