@@ -1,9 +1,10 @@
 import type { Entry } from "../../shared/client/calls/entry.ts";
 import type { Caller, ClientCall } from "../../shared/client/transport/perform.ts";
 import { perform } from "../../shared/client/transport/perform.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
 import { plural } from "../../shared/text/plural.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
-import { print, tell } from "../support/terminal/output.ts";
+import { print } from "../support/terminal/output.ts";
 import { guardOf, isMarked } from "./client-keys.ts";
 import { exportLines } from "./export-file.ts";
 import type { HeldKey } from "./export-spool.ts";
@@ -61,8 +62,8 @@ export function exportKeys(caller: Caller, prefix: string): Promise<void> {
     });
     checkSlashPrefix(prefix, listed);
     const { removed, unknown } = held === 0 ? NONE_HELD : await removeTemporaryKeys(caller, spool);
+    refuseUnknown(unknown);
     reportOmitted(marked + removed);
-    reportUnknown(unknown);
     await new Output().writeLines(exportLines(spool.texts()));
   });
 }
@@ -92,13 +93,14 @@ export function reportOmitted(count: number): void {
   );
 }
 
-function reportUnknown({ count, firstKeys }: Judged["unknown"]): void {
+function refuseUnknown({ count, firstKeys }: Judged["unknown"]): void {
   if (count === 0) return;
   const names = firstKeys.map((key) => JSON.stringify(key));
   if (count > names.length) names.push("…");
-  tell(
-    `${plural(count, "key")} kept whose session this token cannot see (${names.join(", ")}). ` +
-      "An import makes such keys permanent; to omit those that their session deletes, use a token that may read all keys",
+  throw new RaftLiteError(
+    "forbidden",
+    `nothing was exported because this token cannot see the session of ${plural(count, "key")} (${names.join(", ")}), ` +
+      "which an import might wrongly make permanent; use a token that may read all keys, or a narrower prefix",
   );
 }
 

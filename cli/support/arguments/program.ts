@@ -4,7 +4,7 @@ import { isUsageError, usageError } from "../../../shared/config/usage-error.ts"
 import { RELEASE } from "../../../shared/release.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import { isSupervised } from "../process/supervision.ts";
-import { printError, tell } from "../terminal/output.ts";
+import { printError } from "../terminal/output.ts";
 import { commandLine } from "../terminal/shell-text.ts";
 import { hasOption, pathOf, takes, withSubcommands } from "./command-tree.ts";
 import { withFlagAdvice } from "./error-advice.ts";
@@ -56,7 +56,7 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
   program.hook("preAction", (_, command) => {
     // The paths of a supervised child come from its parent, which has checked them.
     if (!isSupervised()) checkPaths(command);
-    if (command.name() === "lock") warnOfLateFlag(command, words);
+    if (command.name() === "lock") refuseLateFlag(command, words);
   });
   let innermost = program;
   for (const command of all) {
@@ -105,20 +105,20 @@ function refuseAmbiguousHelp(command: Command): "" {
   throw usageError(`nothing was done because ${flag} could be a flag or an argument; ${HYPHEN_ADVICE}`);
 }
 
-/** In `lock NAME PROGRAM --ttl 5s`, the flag goes to `lock`. Scripts rely on that, but it may be meant for the program. */
-function warnOfLateFlag(
-  { args: [name = "", program = ""], options }: Command,
-  words: readonly string[],
-): void {
-  const own = words.includes("--") ? words.slice(0, words.indexOf("--")) : words;
-  const at = own.indexOf(program, own.indexOf(name, 1) + 1);
-  const late = options.find(
-    ({ long }) => at >= 0 && own.slice(at).some((word) => word.split("=")[0] === long),
-  );
-  if (late !== undefined)
-    tell(
-      `${late.long} is treated as a flag of the lock command; to pass it to your program, put -- before the program`,
-    );
+/** In `lock NAME PROGRAM --try`, commander gives the flag to `lock`, so the program would run without it. */
+function refuseLateFlag({ options }: Command, words: readonly string[]): void {
+  let operands = 0;
+  for (let at = words.indexOf("lock") + 1; at < words.length && words[at] !== "--"; at++) {
+    const word = words[at]!;
+    const option = options.find(({ long }) => word.split("=")[0] === long);
+    if (option === undefined) operands++;
+    else if (operands >= 2)
+      throw usageError(
+        `nothing was run because ${option.long} could be meant for lock or for your program; ` +
+          "write lock [FLAGS] NAME -- PROGRAM [ARGUMENTS]",
+      );
+    else if (option.required && word === option.long) at++;
+  }
 }
 
 /**

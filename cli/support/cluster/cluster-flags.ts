@@ -4,6 +4,7 @@ import { certificatesOf, readPem } from "../../../ec2-node/tls/pem-files.ts";
 import { listItems } from "../../../shared/config/lists.ts";
 import { usageError } from "../../../shared/config/usage-error.ts";
 import { durationMs } from "../../../shared/http/duration.ts";
+import { refuseEssentialMisses } from "../arguments/misspelt-variables.ts";
 import { readToken, TOKEN_FLAG } from "../arguments/secrets.ts";
 import { defaultAddresses } from "./default-cluster.ts";
 import { readNodeUrl, trustCa } from "./trusted-ca.ts";
@@ -20,6 +21,7 @@ export function callingCommand(name: string, defaultUrls: string = DEFAULT_URLS)
     .option(...TOKEN_FLAG)
     .addOption(new Option("--ca <file>", "the CA that signed the nodes' certificates").env("RAFT_CA"))
     .hook("preAction", (command) => {
+      refuseEssentialMisses(command);
       const { value: ca, source } = givenFlag<string>(command, "ca");
       if (ca === undefined || (ca === "" && source === "env")) return;
       trustCa(...certificatesOf(readPem(source === "env" ? "RAFT_CA" : "--ca", ca)).map(String));

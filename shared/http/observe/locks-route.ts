@@ -4,6 +4,7 @@ import type { HttpContext, RouteHandler } from "../context.ts";
 import { jsonArrayBody } from "../json-array.ts";
 import { requestOptions } from "../parameters.ts";
 import { freshReply, jsonText } from "../reply.ts";
+import { takenForMs, withheldMs } from "./lock-times.ts";
 import { lockWaiters } from "./lock-waiters.ts";
 import type { SeenWaiter } from "./observe-reply.ts";
 
@@ -20,13 +21,15 @@ export interface ListedLock {
   readonly isDelayed: boolean;
   /** 0: the session does not expire. */
   readonly ttlMs: number;
-  /** The time until the session expires unless renewed, or until the lock-delay ends. Only the leader knows this time. */
+  /** The time until the session expires unless renewed, or until a delayed lock is free. Only the leader knows this time. */
   readonly expiresInMs: number | null;
 }
 
 export interface LocksReply {
   /** The leader's URL, if that is another node. */
   readonly leaderAddress: string | null;
+  /** How much longer a restored cluster grants no lock. Only the leader reports it. */
+  readonly withheldMs?: number;
   readonly locks: readonly ListedLock[];
   /** The sessions that wait for locks. */
   readonly waiters?: readonly SeenWaiter[];
@@ -40,8 +43,10 @@ export function locksRoute(context: HttpContext): RouteHandler {
     const { state, raft } = node.status(0);
     const leaderAddress = state === "Leader" ? null : raft.leaderAddress;
     await pacer.turn();
+    const heldMs = withheldMs(node);
+    const withheld = heldMs === null ? "" : `"withheldMs":${heldMs},`;
     const around = {
-      before: `{"leaderAddress":${jsonText(leaderAddress)},"locks":`,
+      before: `{"leaderAddress":${jsonText(leaderAddress)},${withheld}"locks":`,
       behind: `,"waiters":${jsonText(lockWaiters(store, request.access, MAX_WAITERS))}}`,
     };
     return freshReply(host, jsonArrayBody(lockTexts(context, request.access), pacer, around));
@@ -59,16 +64,15 @@ function* lockTexts({ node, store }: HttpContext, access: Access): Generator<str
       yield null;
       continue;
     }
-    const { key, session, isDelayed, timer } = taken;
+    const { key, session, isDelayed } = taken;
     const lock = lockNameOf(key);
-    const leftMs = isDelayed || session.ttlMs > 0 ? node.timeLeftMs(timer) : null;
     const row: ListedLock = {
       lock,
       holder: session.name,
       session: session.id,
       isDelayed,
       ttlMs: session.ttlMs,
-      expiresInMs: leftMs && Math.round(leftMs),
+      expiresInMs: isDelayed || session.ttlMs > 0 ? takenForMs(node, taken) : null,
     };
     yield listed.has(session.id + lock) ? null : jsonText(row);
     listed.add(session.id + lock);

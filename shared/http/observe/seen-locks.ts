@@ -6,6 +6,7 @@ import type { Access } from "../access/access.ts";
 import type { HttpContext, RoutedRequest, RouteHandler, StoreReader } from "../context.ts";
 import { preview } from "../kv/key-search-route.ts";
 import { badValue, flag, parameter } from "../parameters.ts";
+import { takenForMs, timeLeftMs } from "./lock-times.ts";
 import { lockWaiters } from "./lock-waiters.ts";
 import type { ListEnd, SeenLock, SeenLocks, SeenSession } from "./observe-reply.ts";
 import { listReply, PAGE_ITEMS } from "./page-list.ts";
@@ -90,19 +91,15 @@ export function sessionListRoute(context: HttpContext): RouteHandler {
   return (request) => listReply(context, sessions(request.access, positionIn(request)));
 }
 
-function seenLock(node: NodeApi, { key, session, isDelayed, timer }: TakenKey): SeenLock {
+function seenLock(node: NodeApi, taken: TakenKey): SeenLock {
+  const { key, session, isDelayed } = taken;
   return {
     key,
     session: session.id,
     holder: session.name.slice(0, HOLDER_LENGTH),
     isDelayed,
-    leftMs: isDelayed || session.ttlMs > 0 ? timeLeftMs(node, timer) : "unlimited",
+    leftMs: isDelayed || session.ttlMs > 0 ? takenForMs(node, taken) : "unlimited",
   };
-}
-
-function timeLeftMs(node: NodeApi, timer: string): number | null {
-  const leftMs = node.timeLeftMs(timer);
-  return leftMs && Math.round(leftMs);
 }
 
 function positionIn(request: RoutedRequest): number {

@@ -363,19 +363,24 @@ describe("`kv export`", () => {
     expect(exported.stderr).toMatch(/^1 key omitted[^\n]*\n$/);
   });
 
-  test("it keeps and reports a key whose session its token cannot see", async () => {
+  test("it fails, and prints no key, if its token cannot see the session of one", async () => {
     const [admin, reader] = ["a".repeat(32), "r".repeat(32)];
     const node = await startNodeIn(sandbox, "T", { token: `admin ${admin} all\nreader ${reader} read:app/` });
     const owner = new Client({ nodes: [node.url], token: admin });
     await using _lock = await owner.lock("app/lock");
-    await using _instance = await owner.register("app/instance", "up");
+    await using instance = await owner.register("app/instance", "up");
     const exported = await runInProcess(
       kvCommand(),
       ["export", "app/", "--token-file", saved(reader)],
       node.url,
     );
-    expect(keysOf(exported)).toEqual(["app/instance"]);
-    expect(exported.stderr).toContain('1 key kept whose session this token cannot see ("app/instance")');
+    expect(exported).toEqual(said(1, 'cannot see the session of 1 key ("app/instance")'));
+    expect(exported.stdout).toBe("");
+    // A lock is recognized without its session.
+    await instance.release();
+    await owner.put("app/data", "1");
+    const rest = await runInProcess(kvCommand(), ["export", "app/", "--token-file", saved(reader)], node.url);
+    expect(keysOf(rest)).toEqual(["app/data"]);
   });
 
   test("it omits a registration that ends between the reads of the keys and of the sessions", async () => {

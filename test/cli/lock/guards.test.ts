@@ -135,3 +135,31 @@ test.each(["--try", "--timeout=1s"])(
     expect(await holderOf(`taken${flag}`)).toBe(held.session);
   },
 );
+
+test.for([["--try"], ["--timeout", "5s"], ["--ttl=5s"], ["--try", "--", "more"]])(
+  "`lock` runs nothing if its flag %s follows the program",
+  async (flags) => {
+    expect(await runInProcess(lockCommand(), ["late", "no-such-program", "x", ...flags], url)).toEqual(
+      said(2, "could be meant for lock or for your program"),
+    );
+  },
+);
+
+test.for([
+  "early --holder no-such-program --try no-such-program",
+  "--holder=me early --try -- no-such-program --ttl 5s",
+])("`lock %s` gets as far as the program", async (line) => {
+  expect((await runInProcess(lockCommand(), line.split(" "), url)).code).toBe(127);
+});
+
+test("`locks PREFIX` lists only the locks under the prefix", async () => {
+  await hold({}, "listed/a", "listed/b", "unlisted");
+  const locks = (...words: string[]) => runInProcess(locksCommand(), words, url);
+  for (const words of [["listed/"], ["--prefix", "listed/"]])
+    expect(JSON.parse((await locks(...words, "--json")).stdout)).toMatchObject([
+      { lock: "listed/a" },
+      { lock: "listed/b" },
+    ]);
+  expect(await locks("none/")).toEqual(said(0, 'no locks are held under "none/"'));
+  expect(await locks("list")).toEqual(said(2, "Did you mean"));
+});

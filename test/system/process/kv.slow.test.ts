@@ -246,14 +246,6 @@ test("the aliases set, ls, rm and del work, and a Unicode dash in a key or value
   ).toHaveLength(3);
 });
 
-test("`raft-lite lock` warns if one of its own flags is placed after the command that it should run", async () => {
-  const ran = await runRaftLite(sandbox, address, ["lock", "late", "echo", "--try"]);
-  expect(ran).toMatchObject({
-    code: 0,
-    stderr: expect.stringContaining("--try is treated as a flag of the lock command"),
-  });
-});
-
 test("`raft-lite locks` lists the clients that are waiting for a lock", async () => {
   const held = await client.lock("jobs/b");
   const next = client.lock("jobs/b", { holder: "second" });

@@ -3,8 +3,10 @@ import { join } from "node:path";
 import type { Command } from "commander";
 import { expect, vi } from "vitest";
 import { kvCommand } from "../../../../cli/commands/kv-command.ts";
+import { lockCommand } from "../../../../cli/commands/lock-command.ts";
 import { nodeCommand } from "../../../../cli/commands/node-command.ts";
 import { serviceCommand } from "../../../../cli/commands/service-command.ts";
+import { statusCommand } from "../../../../cli/commands/status-command.ts";
 import {
   refuseEssentialMisses,
   warnOfMisspeltVariables,
@@ -33,6 +35,7 @@ test.each([
   ["RAFT_DATA_FOLDER", "RAFT_DATA_DIR"],
   ["RAFT_JOIN_URL", "RAFT_JOIN"],
   ["RAFT_JOIN_ADDR", "RAFT_JOIN"],
+  ["RAFT_AUTOJOIN", "RAFT_AUTO_JOIN"],
   ["RAFT_JION", "RAFT_JOIN"],
 ])("%s is a usage error that names %s", async (name, meant) => {
   // The port is invalid, so that no node starts if the variable is overlooked.
@@ -45,7 +48,6 @@ test.each([
 test.each([
   ["RAFT_LITE_PORT", "RAFT_PORT"],
   ["RAFT_NODE_ID", "RAFT_ID"],
-  ["RAFT_AUTOJOIN", "RAFT_AUTO_JOIN"],
   ["RAFT_SECERT", "RAFT_SECRET"],
   ["RAFT_TLS_CERT_FILE", "RAFT_TLS_CERT"],
 ])("the warning for the misspelt environment variable %s suggests %s", (name, meant) => {
@@ -55,10 +57,28 @@ test.each([
 });
 
 test("a command warns of a misspelt variable, and its subcommand does not repeat the warning", () => {
-  const [kv, variables] = [kvCommand(), { RAFT_ADRESS: "a:1" }];
-  expect(warnings(variables, kv)).toEqual([expect.stringContaining("RAFT_ADDRESS?")]);
+  const [kv, variables] = [kvCommand(), { RAFT_CA_FILE: "ca.pem" }];
+  expect(warnings(variables, kv)).toEqual([expect.stringContaining("RAFT_CA?")]);
   expect(warnings(variables, kv.commands[0]!)).toEqual([]);
 });
+
+test.each(["RAFT_ADRESS", "RAFT_ADDR", "RAFT_LITE_ADDRESS", "RAFT_ADDRESSES"])(
+  "%s is a usage error that names RAFT_ADDRESS",
+  async (name) => {
+    // The URL is invalid, so that nothing is sent if the variable is overlooked.
+    const commands = [
+      [kvCommand(), "delete --prefix app/"],
+      [lockCommand(), "job true"],
+      [statusCommand(), "--json"],
+    ] as const;
+    for (const [command, line] of commands)
+      expect(
+        await startInProcess(command, ["--url", "", ...line.split(" ")], { [name]: "a:1" }).ended,
+      ).toEqual(
+        said(2, `raft-lite: environment variable ${name} is not recognized; did you mean RAFT_ADDRESS?`),
+      );
+  },
+);
 
 test("documented variables and those of other programs cause no warning", () => {
   const pages = ["docs/reference/cli.md", "docs/internals/ec2.md"];
