@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import type { Plugin } from "rolldown";
 import { rolldown } from "rolldown";
 import { createSync, WriteEntry } from "tar";
 import { licencesOf } from "./licences.ts";
@@ -24,27 +25,39 @@ const FILES: readonly (readonly [name: string, mode: number])[] = [
 /** A fixed modification time keeps the build reproducible. It is not 1970, because GNU tar warns about that date. */
 const MODIFIED = new Date("2000-01-01T00:00:00Z");
 
+/** Leaves the program out of the file of entry.ts. */
+const mainApart: Plugin = {
+  name: "main-apart",
+  resolveId: {
+    filter: { id: /^\.\/main\.ts$/ },
+    handler: () => ({ id: "./main.mjs", external: "absolute" }),
+  },
+};
+
 /** Resolves with the bytes of a .tar.gz. Throws when a dependency in it has no licence file. */
 export async function buildBundle(): Promise<Uint8Array> {
-  const { code, modules } = await bundleProgram();
+  const [first, { code, modules }] = await Promise.all([bundleProgram("entry.ts"), bundleProgram("main.ts")]);
   const entry = (path: string, body: string | Uint8Array, mode = 0o644) =>
     new WriteEntry({ path, mode, mtime: MODIFIED }, body);
   const entries = [
     entry("LICENSE", readFileSync(join(ROOT, "LICENSE"))),
     entry("THIRD-PARTY-LICENSES", licencesOf(modules)),
-    entry("raft-lite.mjs", code),
+    entry("raft-lite.mjs", first.code),
+    entry("main.mjs", code),
     ...FILES.map(([name, mode]) => entry(name, readFileSync(join(SOURCES, name)), mode)),
   ].sort((a, b) => (a.path < b.path ? -1 : 1));
   // `portable` keeps the operating system out of the gzip header.
   return Buffer.concat([...createSync({ portable: true, gzip: { level: 9 } }, entries)]);
 }
 
-async function bundleProgram(): Promise<{ readonly code: string; readonly modules: readonly string[] }> {
+async function bundleProgram(
+  file: string,
+): Promise<{ readonly code: string; readonly modules: readonly string[] }> {
   const build = await rolldown({
-    input: join(SOURCES, "main.ts"),
+    input: join(SOURCES, file),
     cwd: ROOT,
     platform: "node",
-    plugins: [plainMembers],
+    plugins: [mainApart, plainMembers],
     // Omit the comment that names each module's file. Stack traces have the functions' names.
     experimental: { attachDebugInfo: "none" },
     // On a busy machine, rolldown would warn of slow plugins.

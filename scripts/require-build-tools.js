@@ -1,7 +1,10 @@
 // Exits with a one-line error, instead of a stack trace, if this Node cannot run the sources or the devDependencies are
 // missing. This file and those that import it are plain JavaScript, so that an older Node gets as far as the error.
-if (!process.features.typescript) {
-  console.error(`raft-lite needs Node 26.6 or newer (found ${process.version})`);
+import { nodeProblem } from "../bin/node-version.js";
+
+const problem = nodeProblem(true);
+if (problem !== null) {
+  console.error(problem);
   process.exit(1);
 }
 try {

@@ -179,6 +179,7 @@ type ListedCode =
   | "bad-guard"
   // Starting and running a node
   | "wrong-usage"
+  | "runtime-too-old"
   | "port-in-use"
   | "port-not-allowed"
   | "bad-port"

@@ -3,6 +3,7 @@ import { cpSync, globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { reportingNode } from "../support/stock-node.ts";
 
 /** Runs Node in a copy of some files, which has no node_modules. */
 function runInCopy(files: readonly string[], words: readonly string[]) {
@@ -28,19 +29,19 @@ test.for([
 );
 
 test.for(["scripts/prepare.js", "scripts/finish-install.js", "scripts/finish-install.js --optional"])(
-  "without type stripping, `node %s` says in one line which Node it needs",
+  "under an older Node, `node %s` says in one line which Node it needs",
   { tags: "long" },
   (line) => {
     const oldest = JSON.parse(readFileSync("package.json", "utf8")).engines.node.replace(">=", "");
-    expect(runInCopy(["scripts"], ["--no-strip-types", ...line.split(" ")])).toMatchObject({
+    expect(runInCopy(["bin", "scripts"], [reportingNode("24.16.0"), ...line.split(" ")])).toMatchObject({
       status: 1,
-      stderr: `raft-lite needs Node ${oldest} or newer (found ${process.version})\n`,
+      stderr: `raft-lite needs Node ${oldest} or newer (found v24.16.0)\n`,
     });
   },
 );
 
 test("a command that needs no devDependencies is not refused", { tags: "long" }, () => {
-  expect(runInCopy(["scripts"], ["scripts/finish-install.js", "--optional"])).toMatchObject({
+  expect(runInCopy(["bin", "scripts"], ["scripts/finish-install.js", "--optional"])).toMatchObject({
     status: 0,
     stderr: "",
   });

@@ -63,7 +63,7 @@ test.for([
 
 test("a global install from inside the clone advises `npm pack`", () => {
   const bare = mkdtempSync(join(directory, "bare-"));
-  for (const file of ["package.json", "scripts"]) cpSync(file, join(bare, file), { recursive: true });
+  for (const file of ["package.json", "scripts", "bin"]) cpSync(file, join(bare, file), { recursive: true });
   const env = { ...process.env, INIT_CWD: bare, npm_config_global: "true" };
   const { status, stderr } = spawnSync(process.execPath, ["scripts/prepare.js"], {
     cwd: bare,

@@ -5,13 +5,22 @@ import { condaPackage } from "./conda.ts";
 
 /** Too old for Raft Lite. AWS CloudShell has it. */
 export const NODE_20 = "20.20.2";
-/** Runs only the EC2 bundle, because Amazon Linux 2023 packages no newer Node. */
+/** Too old for Raft Lite. The instances of release 0.13 have it. */
 export const NODE_24 = "24.16.0";
 /** The oldest release that package.json allows. */
 export const OLDEST_NODE = "26.6.0";
 export const NODE_26 = "26.10.0";
 
 export const stockNode = (version: string): string => condaPackage("nodejs", version);
+
+/** A flag that makes this Node report another version, and perhaps that it is Bun or Deno. It also fits into NODE_OPTIONS. */
+export function reportingNode(version: string, runtime?: "bun" | "deno"): string {
+  const versions = Object.entries({ node: version, ...(runtime && { [runtime]: "1.0.0" }) });
+  const code = versions.map(
+    ([name, value]) => `Object.defineProperty(process.versions,'${name}',{value:'${value}'})`,
+  );
+  return `--import=data:text/javascript,${code.join(";")}`;
+}
 
 /** The environment of a user's shell, whose `node` and `npm` are those in `prefix`. Nothing of the running npm is left in it. */
 export function shellWith(prefix: string): NodeJS.ProcessEnv {

@@ -54,11 +54,11 @@ export class Project {
     return tarball;
   }
 
-  /** Returns the executable of one of RUNTIME_NAMES, and installs it on first use. */
+  /** Returns the executable of CURRENT or of a name such as "Node 26.6.0", and installs it on first use. */
   runtime(name: string): string {
     const installed = this.#runtimes.get(name);
     if (installed !== undefined) return installed;
-    const version = VERSIONS.find((one) => name === `Node ${one}`);
+    const version = /^Node (\d+\.\d+\.\d+)$/.exec(name)?.[1];
     if (version === undefined) throw new Error(`unknown runtime: ${name}`);
     const runtime = this.#installNode(version);
     this.#runtimes.set(name, runtime);

@@ -7,6 +7,7 @@ import { join, resolve } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { IS_WINDOWS, removeTemporary } from "../../support/machine.ts";
 import { hasTool } from "../../support/process/find-tool.ts";
+import { reportingNode } from "../../support/stock-node.ts";
 
 /** Stands in for the CLI, so that these tests run only the launcher. */
 const PROGRAM = `
@@ -32,7 +33,11 @@ beforeEach(() => {
   cpSync(resolve("bin"), join(home, "bin"), { recursive: true });
   writeFileSync(
     join(home, "package.json"),
-    `{ "type": "module", "scripts": { "start": "node bin/raft-lite.js wait" } }`,
+    JSON.stringify({
+      type: "module",
+      engines: { node: ">=26.6" },
+      scripts: { start: "node bin/raft-lite.js wait" },
+    }),
   );
   writeFileSync(join(home, "cli/main.ts"), PROGRAM);
 });
@@ -78,13 +83,11 @@ async function untilRunning(output: { stdout: string }): Promise<void> {
   await vi.waitFor(() => expect(output.stdout).toMatch(/tick/), { timeout: 20_000 });
 }
 
-/** `nodeOptions` switch a feature off, so that this Node imitates an older one. */
-async function expectRefusal(nodeOptions: string): Promise<void> {
-  const oldest = JSON.parse(readFileSync("package.json", "utf8")).engines.node.replace(">=", "");
-  const output = launch(nodeOptions, "node");
+async function expectRefusal(version: string): Promise<void> {
+  const output = launch(reportingNode(version), "node");
   expect(await once(output.process, "close")).toEqual([1, null]);
   expect(output.stdout).toBe("");
-  expect(output.stderr).toBe(`raft-lite needs Node ${oldest} or newer (found ${process.version})\n`);
+  expect(output.stderr).toBe(`raft-lite needs Node 26.6 or newer (found v${version})\n`);
 }
 
 const count = (text: string, part: string) => text.split(part).length - 1;
@@ -97,11 +100,23 @@ describe.skipIf(IS_WINDOWS)("the launcher of a checkout", { tags: "long" }, () =
     expect(output.stderr).toBe("");
   });
 
-  test.each([
-    "--no-strip-types",
-    "--no-experimental-sqlite",
-    "--import=data:text/javascript,process.threadCpuUsage=undefined",
-  ])("under %s, the launcher says in one line which Node it needs", expectRefusal);
+  test.each(["22.22.1", "24.8.0", "26.5.9"])("the launcher refuses Node %s in one line", expectRefusal);
+
+  test.for<Parameters<typeof reportingNode>>([
+    ["26.6.0"],
+    ["26.10.0"],
+    ["27.0.0-pre"],
+    ["26.5.1", "deno"],
+    ["24.3.0", "bun"],
+  ])("the launcher accepts Node %s", async (runtime) => {
+    expect(await once(launch(reportingNode(...runtime), "exit").process, "close")).toEqual([7, null]);
+  });
+
+  test("without type stripping, the launcher says so in one line", async () => {
+    const output = launch("--no-strip-types", "node");
+    expect(await once(output.process, "close")).toEqual([1, null]);
+    expect(output.stderr).toMatch(/^raft-lite: a checkout needs Node's type stripping.*\n$/);
+  });
 
   test("a node without a terminal survives a SIGHUP that arrives before its handler is installed", async () => {
     const output = launch("", "node", "slow");
@@ -153,8 +168,7 @@ describe("the launcher of the package", () => {
     expect(await once(launch("--no-strip-types", "exit").process, "close")).toEqual([7, null]);
   });
 
-  test("without SQLite, the package's launcher says in one line which Node it needs", () =>
-    expectRefusal("--no-experimental-sqlite"));
+  test("the package's launcher refuses an older Node in one line", () => expectRefusal("24.8.0"));
 
   test("the package's launcher limits a node's young generation, without a child process", async () => {
     const output = launch("", "node", "--id", "A");

@@ -6,10 +6,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test as plainTest } from "vitest";
 import { loadBundle } from "../../../../cli/ec2/bundle/load-bundle.ts";
+import { OLDEST_NODE } from "../../../../ec2-node/node-version.ts";
 import { importsOf } from "../../../../scripts/imports.ts";
 import { call, post } from "../../../support/process/http.ts";
 import { CHECKOUT, NODE, test } from "../../../support/process/sandbox-test.ts";
 import { expectedTags, recordTags } from "../../../support/process/v8-tags.ts";
+import { NODE_20, NODE_24, stockNode } from "../../../support/stock-node.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "raft-lite-bundle-test-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -60,6 +62,7 @@ describe("the EC2 bundle's archive", () => {
         ["-rwxr-xr-x", "0/0", "2000-01-01", "fetch"],
         ["-rwxr-xr-x", "0/0", "2000-01-01", "fetch-secret"],
         ["-rwxr-xr-x", "0/0", "2000-01-01", "install.sh"],
+        ["-rw-r--r--", "0/0", "2000-01-01", "main.mjs"],
         ["-rwxr-xr-x", "0/0", "2000-01-01", "raft-lite"],
         ["-rw-r--r--", "0/0", "2000-01-01", "raft-lite-backup.service"],
         ["-rw-r--r--", "0/0", "2000-01-01", "raft-lite-backup.timer"],
@@ -73,7 +76,7 @@ describe("the EC2 bundle's archive", () => {
   );
 
   plainTest("the bundled executable imports only Node's built-in modules", () => {
-    const file = join(release, "raft-lite.mjs");
+    const file = join(release, "main.mjs");
     const source = readFileSync(file, "utf8");
     const specifiers = importsOf(file, source).map(({ specifier }) => specifier);
     expect(specifiers.filter((name) => !isBuiltin(name ?? ""))).toEqual([]);
@@ -107,6 +110,15 @@ describe("the EC2 bundle's executable", () => {
         stderr: expect.stringContaining(`unknown command '${command}'`),
       });
     }
+  });
+
+  plainTest.for([NODE_20, NODE_24])("the bundled executable refuses Node %s in one line", (old) => {
+    const NODE = join(stockNode(old), "bin/node");
+    expect(spawnSync(program, ["--version"], { env: { ...env, NODE }, encoding: "utf8" })).toMatchObject({
+      status: 1,
+      stdout: "",
+      stderr: `raft-lite needs Node ${OLDEST_NODE} or newer (found v${old})\n`,
+    });
   });
 
   test("the bundled executable keeps Node's code cache and uses the same flags as the npm package", async ({
