@@ -20,6 +20,7 @@ const ACTIONS: {
   "create-bucket": identity.createBucket,
   "tag-bucket": identity.tagBucket,
   "upload-bundle": identity.uploadBundle,
+  "upload-node": identity.uploadNode,
   "upload-backup": uploadBackup,
   "delete-backup": deleteBackup,
   "create-role": identity.createRole,

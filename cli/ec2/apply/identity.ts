@@ -6,8 +6,8 @@ import { findRecord, isOwn } from "../aws/discover.ts";
 import { awsCode } from "../aws/explain.ts";
 import { instancePolicy, trustPolicy } from "../aws/policies.ts";
 import { bundleKey, CLUSTER_TAG, nameTaken } from "../plan/names.ts";
+import { tarballKey } from "../plan/node-release.ts";
 import type { StepOf } from "../plan/steps.ts";
-import { bundleText } from "../plan/steps.ts";
 import type { ApplyContext } from "./work.ts";
 import { tags } from "./work.ts";
 
@@ -95,21 +95,24 @@ export async function tagBucket({ account }: ApplyContext): Promise<void> {
   await account.call(() => account.s3.putBucketTagging(tagging), BUCKET_NOT_YET);
 }
 
-export async function uploadBundle(work: ApplyContext, { bundle }: StepOf<"upload-bundle">): Promise<void> {
-  const { account } = work;
-  const own = await work.loadBundle();
-  if (own.sha256 !== bundle.sha256) {
-    throw new RaftLiteError(
-      "bundle-missing",
-      `the cluster runs bundle ${bundleText(bundle)}, which is no longer in its bucket: ` +
-        `run \`${account.commandLine("update")}\` to deploy the local bundle, ${bundleText(own)}`,
-    );
-  }
+export function uploadBundle(work: ApplyContext, { bundle }: StepOf<"upload-bundle">): Promise<void> {
+  return upload(work, bundleKey(bundle.sha256), bundle.sha256);
+}
+
+export function uploadNode(
+  work: ApplyContext,
+  { release, architecture }: StepOf<"upload-node">,
+): Promise<void> {
+  return upload(work, tarballKey(release, architecture), release.sha256[architecture]);
+}
+
+async function upload({ account, archives }: ApplyContext, Key: string, sha256: string): Promise<void> {
+  const Body = archives.get(sha256)!;
   const object = {
     ...account.bucket,
-    Key: bundleKey(own.sha256),
-    Body: own.bytes,
-    ContentLength: own.bytes.length,
+    Key,
+    Body,
+    ContentLength: Body.length,
     ContentType: "application/gzip",
     Tagging: `${CLUSTER_TAG}=${account.cluster}`,
   };

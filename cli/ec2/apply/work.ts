@@ -2,7 +2,6 @@ import type { ResourceType, TagSpecification } from "@aws-sdk/client-ec2";
 import type { Tag } from "@aws-sdk/client-iam";
 import type { Issuer } from "../../certs/issue.ts";
 import type { Account } from "../aws/account.ts";
-import type { Bundle } from "../bundle/load-bundle.ts";
 import type { FoundResources } from "../plan/model.ts";
 import type { NodeName } from "../plan/names.ts";
 import { CLUSTER_TAG, NODE_TAG } from "../plan/names.ts";
@@ -20,8 +19,8 @@ export interface ApplyContext {
   readonly account: Account;
   /** The cluster's known AWS resources. Each step of the plan records here what it has created, for use by later steps. */
   found: { -readonly [Part in keyof FoundResources]: FoundResources[Part] };
-  /** Loads the release archive. Called only if the archive must be uploaded. */
-  readonly loadBundle: () => Promise<Bundle>;
+  /** The bundles and tarballs of Node that the plan uploads, by their SHA-256. */
+  readonly archives: ReadonlyMap<string, Uint8Array>;
   readonly issuer: Issuer;
   /** The file of `up --restore`. */
   readonly backup: VerifiedBackup | undefined;

@@ -18,32 +18,38 @@ fail() {
 . /etc/raft-lite/node.env
 patience=${RAFT_PATIENCE_SECONDS:-60}
 
-# Accepts Node 24 or newer, because Amazon Linux 2023 has no package of Node 26.
-find_node() {
-  local candidate
-  for candidate in /usr/bin/node-26 /usr/bin/node-24 /usr/local/bin/node /usr/bin/node; do
-    if "$candidate" -e 'process.exit(parseInt(process.versions.node) >= 24 ? 0 : 1)' 2>/dev/null; then
-      node=$candidate
-      return
-    fi
+# `raft-lite ec2` adds the list of tarballs to the bundle. Each release has its own Node, so a rollback restores that too.
+fetch_node() {
+  local sha256 source work=$here/.incoming
+  read -r _ sha256 source < <(grep "^$(uname -m) " "$here/node-tarballs") ||
+    fail "this bundle names no Node for $(uname -m): install it with raft-lite ec2 update"
+  rm -rf "$work"
+  mkdir "$work"
+  timeout 120 aws s3 cp "$source" "$work/node.tar.gz" --region "$AWS_REGION" --only-show-errors ||
+    fail "$source cannot be fetched: see the line above; nothing was changed"
+  echo "$sha256  $work/node.tar.gz" | sha256sum --check --status ||
+    fail "$source is not the file with SHA-256 $sha256: nothing of it is used"
+  tar -xzf "$work/node.tar.gz" -C "$work" --no-same-owner --strip-components=2 --wildcards --no-wildcards-match-slash '*/bin/node'
+  # Node gets its name only when all of it is on disk, so it is whole even after a power failure.
+  sync -f "$work"
+  mv -T "$work/node" "$here/node"
+  rm -r "$work"
+}
+
+# Node links this library, which Amazon Linux's image may lack.
+install_libatomic() {
+  local pause
+  for pause in 5 15 0; do
+    if dnf install -y -q libatomic; then return; fi
+    sleep "$pause"
   done
-  return 1
+  fail "Node needs libatomic, and dnf failed to install it: see above; nothing was changed"
 }
 
 install_node() {
-  local pause
-  for pause in 5 15 0; do
-    if dnf install -y -q nodejs24; then return; fi
-    sleep "$pause"
-  done
-  fail "Node 24 or newer was not found, and dnf failed to install it: see above. If this Amazon Linux is too old to have nodejs24, run raft-lite ec2 replace $RAFT_ID"
-}
-
-choose_node() {
-  find_node || { install_node && find_node; } || fail "the Node that dnf installed is not 24 or newer"
-  printf 'NODE=%s\n' "$node" >"$here/runtime.new"
-  mv -T "$here/runtime.new" "$here/runtime"
-  version=$("$here/raft-lite" --version) || fail "$here does not run under $node: nothing was changed"
+  [ -e "$here/node" ] || fetch_node
+  "$here/node" --version &>/dev/null || install_libatomic
+  version=$("$here/raft-lite" --version) || fail "$here does not run under its Node: nothing was changed"
 }
 
 prepare_user_and_data() {
@@ -97,7 +103,7 @@ answers() {
   done
 }
 
-choose_node
+install_node
 prepare_user_and_data
 before=$(readlink -e "$BASE/current" || true)
 restore_backup

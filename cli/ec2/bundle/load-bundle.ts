@@ -3,18 +3,13 @@ import { readFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import { RELEASE } from "../../../shared/release.ts";
 import { packageFile, RUNS_FROM_SOURCES } from "../../package-files.ts";
-import type { BundleName } from "../plan/model.ts";
-
-/** The release that instances get: one .tar.gz with the node's command line and its installer. */
-export interface Bundle extends BundleName {
-  readonly bytes: Uint8Array;
-}
+import type { Bundle } from "../plan/model.ts";
 
 let loaded: Promise<Bundle> | undefined;
 
 /**
- * Returns this version's release archive. The npm package contains a prebuilt archive. In a checkout, the archive is built
- * from the sources.
+ * Returns this version's release archive, which names no Node yet. The npm package contains a prebuilt archive. In a
+ * checkout, the archive is built from the sources.
  */
 export function loadBundle(): Promise<Bundle> {
   loaded ??= load();

@@ -65,12 +65,11 @@ export function up(options: UpOptions, tools: Tools): Promise<number> {
 }
 
 async function bringUp(context: DeployContext, options: UpOptions, given: string[] | null): Promise<number> {
-  const { account, tools } = context;
+  const { account } = context;
   const found = await context.discover(options.requested.instanceProfile);
   checkRestore(context, found);
   if (found.record !== null) refuseMixedReleases(context, { ...found, record: found.record });
-  const local = await context.progress.task("build the bundle", () => tools.loadBundle());
-  const decided = await decideRecord(context, options, found, local);
+  const decided = await decideRecord(context, options, found);
   const hasClients = found.group?.rules.some(({ kind }) => kind === "clients");
   const turnsPrivate = decided.isPrivate && found.record?.isPrivate === false;
   const keepsClients = hasClients && options.clientCidr === undefined && !turnsPrivate;
@@ -96,6 +95,7 @@ async function bringUp(context: DeployContext, options: UpOptions, given: string
       : decided;
   const plan = record === decided ? first : planFor(record);
   for (const note of plan.notes) context.say(`note: ${note}`);
+  const local = await context.archives.local(record.bundle.node);
   if (record.bundle.sha256 !== local.sha256) {
     context.say(
       `note: the nodes run ${bundleText(record.bundle)}, but the local bundle is ${bundleText(local)}: ` +
@@ -187,12 +187,24 @@ async function executePlan(
 
 async function decideRecord(
   context: DeployContext,
+  options: UpOptions,
+  found: FoundResources,
+): Promise<ClusterRecord> {
+  const local = await context.archives.local(found.record?.bundle.node);
+  const record = await requestedRecord(context, options, found, local);
+  // A recorded bundle keeps its Node, or installs its own. Only a cluster's first bundle of this version needs one.
+  const needsNode = record.bundle === local && local.node === undefined;
+  return needsNode ? { ...record, bundle: await context.archives.latest() } : record;
+}
+
+/** Returns the cluster's record with the requested settings. It names the recorded bundle, or else the local `bundle`. */
+async function requestedRecord(
+  context: DeployContext,
   { requested }: UpOptions,
   found: FoundResources,
-  local: BundleName,
+  bundle: BundleName,
 ): Promise<ClusterRecord> {
   const { account, tools } = context;
-  const bundle = { sha256: local.sha256, version: local.version };
   const basis =
     found.record === null
       ? withRestore(context, await recordOfNew(account, requested, found, bundle, tools.wallTime()))

@@ -13,7 +13,7 @@ import { incompatibleNodes } from "../nodes/releases.ts";
 import type { BundleName, ClusterRecord, DeployedCluster } from "../plan/model.ts";
 import type { NodeName } from "../plan/names.ts";
 import { BUNDLE_TAG } from "../plan/names.ts";
-import { instanceOf } from "../plan/plan.ts";
+import { instanceOf, planUploads } from "../plan/plan.ts";
 import type { DeployStep } from "../plan/steps.ts";
 import { bundleText } from "../plan/steps.ts";
 import { installLine } from "../plan/user-data.ts";
@@ -27,7 +27,7 @@ export interface UpdateOptions extends CommonOptions {
   readonly wait: number;
 }
 
-/** The installation's timeout. It allows for installing Node from the Linux distribution's packages too. */
+/** The installation's timeout. It allows for fetching Node, and for installing a package that Node needs. */
 const INSTALL_WITHIN_SECONDS = 300;
 /**
  * How long to wait for all other nodes to catch up before a node is updated. With `--wait 0`, the previously updated node
@@ -36,8 +36,8 @@ const INSTALL_WITHIN_SECONDS = 300;
 const OTHERS_WITHIN_MS = 30_000;
 
 /**
- * `raft-lite ec2 update`: installs this version on one node at a time, the leader last. Stops at the first failure. If the
- * old and the new release cannot share a cluster, it restarts all nodes without waiting for the cluster in between.
+ * `raft-lite ec2 update`: installs this version and the latest Node on one node at a time, the leader last. Stops at the
+ * first failure. If the old and the new release cannot share a cluster, it restarts all nodes without waiting in between.
  */
 export function update(options: UpdateOptions, tools: Tools): Promise<number> {
   return DeployContext.run(options, tools, async (context) => {
@@ -109,10 +109,9 @@ function showPlan(
 
 async function updated(context: DeployContext, cluster: DeployedCluster): Promise<ClusterRecord> {
   const { record } = cluster;
-  const { sha256, version } = await context.progress.task("build the bundle", context.tools.loadBundle);
-  if (sha256 === record.bundle.sha256) return record;
-  const previousBundle = bundleBefore(cluster, sha256);
-  return { ...record, bundle: { sha256, version }, previousBundle, isRolledBack: false };
+  const bundle = await context.archives.latest(record.bundle.node);
+  if (bundle.sha256 === record.bundle.sha256) return record;
+  return { ...record, bundle, previousBundle: bundleBefore(cluster, bundle.sha256), isRolledBack: false };
 }
 
 /**
@@ -139,12 +138,9 @@ function rolledBack(record: ClusterRecord): ClusterRecord {
 }
 
 /** Plans the steps before an update. The bundle is uploaded first, so that the cluster's record never names a missing bundle. */
-function preparation({ record, bucket }: DeployedCluster, wanted: ClusterRecord): DeployStep[] {
-  const steps: DeployStep[] = [];
-  if (!bucket?.bundles.includes(wanted.bundle.sha256)) {
-    steps.push({ kind: "upload-bundle", bundle: wanted.bundle });
-  }
-  if (wanted !== record) steps.push({ kind: "write-record", record: wanted, isNew: false });
+function preparation(found: DeployedCluster, wanted: ClusterRecord): DeployStep[] {
+  const steps = planUploads(wanted.bundle, found);
+  if (wanted !== found.record) steps.push({ kind: "write-record", record: wanted, isNew: false });
   return steps;
 }
 

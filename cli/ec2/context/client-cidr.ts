@@ -1,6 +1,7 @@
 import { BlockList, isIPv4, isIPv6 } from "node:net";
 import { usageError } from "../../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
+import { failureReason } from "./fetch-failure.ts";
 
 /**
  * An AWS service that responds with the caller's public IP address. It is reachable only over IPv4, so it reports an IPv4
@@ -93,15 +94,8 @@ async function askAddress(send: typeof fetch): Promise<string> {
     if (!reply.ok) throw new Error(`HTTP ${reply.status}`);
     return (await reply.text()).trim();
   } catch (error) {
-    throw unknown(`request to ${ADDRESS_SERVICE} failed: ${reasonOf(error)}`, error);
+    throw unknown(`request to ${ADDRESS_SERVICE} failed: ${failureReason(error, ASK_WITHIN_MS)}`, error);
   }
-}
-
-function reasonOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  if (error.name === "TimeoutError") return `timed out after ${ASK_WITHIN_MS / 1000} s`;
-  // The message of fetch's own error is "fetch failed"; the cause says why.
-  return error.cause instanceof Error ? error.cause.message || error.message : error.message;
 }
 
 function unknown(why: string, cause?: unknown): RaftLiteError {

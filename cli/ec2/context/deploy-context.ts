@@ -7,6 +7,7 @@ import type { DeployedCluster, FoundResources } from "../plan/model.ts";
 import type { DeployStep } from "../plan/steps.ts";
 import { stepText } from "../plan/steps.ts";
 import { storedAdminToken } from "../plan/tokens.ts";
+import { Archives } from "./archives.ts";
 import { TaskDisplay } from "./progress.ts";
 import type { Tools } from "./tools.ts";
 
@@ -26,6 +27,7 @@ export class DeployContext {
   readonly account: Account;
   readonly tools: Tools;
   readonly progress: TaskDisplay;
+  readonly archives: Archives;
   /** The token for requests to the nodes, once the cluster has been looked up; null if it has none. */
   token: string | null = null;
   /** The file of `up --restore`, once it has been verified. */
@@ -40,6 +42,7 @@ export class DeployContext {
     this.#json = json;
     const stream = json ? tools.stderr : tools.stdout;
     this.progress = new TaskDisplay(quiet ? { write: () => true } : stream, () => tools.pace.now());
+    this.archives = new Archives(account, tools, this.progress);
   }
 
   /**
@@ -125,9 +128,10 @@ export class DeployContext {
    * prints the number of completed steps and `advice`, and rethrows.
    */
   async apply(found: FoundResources, steps: readonly DeployStep[], advice: string): Promise<FoundResources> {
-    const { loadBundle, issuer } = this.tools;
-    const { account, backup } = this;
-    const work: ApplyContext = { account, found: { ...found }, loadBundle, issuer, backup };
+    const { account, archives, backup } = this;
+    await archives.gather(steps);
+    const { issuer } = this.tools;
+    const work: ApplyContext = { account, found: { ...found }, archives: archives.gathered, issuer, backup };
     for (const [done, step] of steps.entries()) {
       const title = stepText(step, this.account.names);
       try {

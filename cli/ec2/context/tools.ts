@@ -12,6 +12,7 @@ import type { Pace } from "../aws/pace.ts";
 import { loadBundle } from "../bundle/load-bundle.ts";
 import { operatorCidr } from "./client-cidr.ts";
 import { confirm } from "./confirm.ts";
+import { NodeSite } from "./node-site.ts";
 import type { OutputStream } from "./progress.ts";
 
 /** Everything outside this program that the commands use. Tests replace it. */
@@ -25,6 +26,7 @@ export interface Tools {
   readonly confirm: (question: string) => Promise<boolean>;
   readonly operatorCidr: () => Promise<string>;
   readonly loadBundle: typeof loadBundle;
+  readonly nodeSite: NodeSite;
   readonly issuer: Issuer;
   /** Makes later requests to nodes trust only certificates that this CA has signed. */
   readonly trustCa: (pem: string) => void;
@@ -55,6 +57,7 @@ export function realTools(stop: AbortSignal): Tools {
     confirm,
     operatorCidr,
     loadBundle,
+    nodeSite: new NodeSite(process.env.NODEJS_ORG_MIRROR),
     issuer: { createCa, issueCertificate },
     trustCa,
     report: (url, token) => reportOf(url, token, REPORT_WITHIN_MS),

@@ -2,12 +2,32 @@ import type { InstanceStateName } from "@aws-sdk/client-ec2";
 import type { RaftLiteError } from "../../../shared/errors.ts";
 import type { NodeName } from "./names.ts";
 
+/** A processor architecture of instances, by the name that Node's downloads use. */
+export type Architecture = "x64" | "arm64";
+
+/**
+ * An official release of Node, with the SHA-256 of each tarball. The bucket holds both tarballs, because
+ * `replace --instance-type` can change a node's architecture.
+ */
+export interface NodeRelease {
+  /** Such as "26.15.1". */
+  readonly version: string;
+  readonly sha256: Readonly<Record<Architecture, string>>;
+}
+
 /** Identifies a bundle: the release archive that instances install. It is stored in S3 under its hash. */
 export interface BundleName {
   /** The file's SHA-256, as 64 hexadecimal digits. */
   readonly sha256: string;
   /** The package's version, for display. */
   readonly version: string;
+  /** The Node that the bundle installs. Absent up to 0.13, whose bundles install Amazon's Node 24. */
+  readonly node?: NodeRelease;
+}
+
+/** The release that instances get: one .tar.gz with the node's command line and its installer. */
+export interface Bundle extends BundleName {
+  readonly bytes: Uint8Array;
 }
 
 /**
@@ -169,6 +189,7 @@ export interface FoundResources {
   /** Absent if the record describes a cluster without TLS. */
   readonly tls?: FoundTls;
   readonly bucket: {
+    /** The SHA-256 of each bundle and of each tarball of Node. */
     readonly bundles: readonly string[];
     /** Whether it holds the backup of `up --restore`. */
     readonly hasBackup?: boolean;

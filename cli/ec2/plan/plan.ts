@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type {
+  BundleName,
   ClusterRecord,
   FoundAddress,
   FoundInstance,
@@ -11,6 +12,7 @@ import type {
 } from "./model.ts";
 import type { Ec2Line, NodeName } from "./names.ts";
 import { nameTaken, rankOf } from "./names.ts";
+import { ARCHITECTURES } from "./node-release.ts";
 import type { DeployPlan, DeployStep } from "./steps.ts";
 
 /** Plans the steps that turn a cluster's existing resources into the desired ones. */
@@ -125,16 +127,23 @@ function planIdentity({ record, rolePolicy }: Wanted, found: FoundResources): De
   if (record.hasTokens && found.tokens === undefined) steps.push({ kind: "create-tokens" });
   if (found.bucket === null) steps.push({ kind: "create-bucket" });
   if (!found.bucket?.isTagged) steps.push({ kind: "tag-bucket" });
-  if (!found.bucket?.bundles.includes(record.bundle.sha256)) {
-    steps.push({ kind: "upload-bundle", bundle: record.bundle });
-  }
-  steps.push(...planBackup(record, found));
+  steps.push(...planUploads(record.bundle, found), ...planBackup(record, found));
   if (record.instanceProfile !== undefined) return steps;
   if (found.role === null) steps.push({ kind: "create-role" });
   if (found.role?.policy !== rolePolicy) steps.push({ kind: "write-role-policy" });
   if (found.profile === null) steps.push({ kind: "create-profile" });
   if (!found.profile?.hasRole) steps.push({ kind: "add-role-to-profile" });
   return steps;
+}
+
+/** Plans the upload of what the bucket lacks of a bundle and its Node. */
+export function planUploads(bundle: BundleName, { bucket }: FoundResources): DeployStep[] {
+  const lacks = (sha256: string): boolean => !bucket?.bundles.includes(sha256);
+  const { node: release } = bundle;
+  const steps = ARCHITECTURES.flatMap((architecture): DeployStep[] =>
+    release && lacks(release.sha256[architecture]) ? [{ kind: "upload-node", release, architecture }] : [],
+  );
+  return lacks(bundle.sha256) ? [...steps, { kind: "upload-bundle", bundle }] : steps;
 }
 
 /** Keeps the backup of `up --restore` in the bucket for as long as the cluster is not founded. */

@@ -15,7 +15,10 @@ import type { Ec2Line } from "./names.ts";
 import { isNodeId } from "./names.ts";
 
 const sha256 = (value: unknown): value is string => text(value) && /^[0-9a-f]{64}$/.test(value);
-const bundle = object({ version: text, sha256 });
+// The version becomes part of a URL and of an S3 key.
+const nodeVersion = (value: unknown): value is string => text(value) && /^\d+\.\d+\.\d+$/.test(value);
+const node = optional(object({ version: nodeVersion, sha256: object({ x64: sha256, arm64: sha256 }) }));
+const bundle = object({ version: text, sha256, node });
 const joins = optional(object({ replaces: orNull(isNodeId) }));
 const stages = [
   object({ count, stage: only("asked"), oldInstance: orNull(text), oldVolumes: listOf(text) }),

@@ -1,4 +1,11 @@
-import type { BundleName, ClusterRecord, FoundInstance, IngressRule } from "./model.ts";
+import type {
+  Architecture,
+  BundleName,
+  ClusterRecord,
+  FoundInstance,
+  IngressRule,
+  NodeRelease,
+} from "./model.ts";
 import type { NodeName, ResourceNames } from "./names.ts";
 import { CLIENT_PORT, PEER_PORT } from "./names.ts";
 
@@ -14,6 +21,7 @@ export type DeployStep =
   | { readonly kind: "write-certificate" | "delete-certificate" | "delete-ca" }
   | { readonly kind: "create-tokens" | "delete-tokens" }
   | { readonly kind: "upload-bundle"; readonly bundle: BundleName }
+  | { readonly kind: "upload-node"; readonly release: NodeRelease; readonly architecture: Architecture }
   | { readonly kind: "upload-backup" | "delete-backup"; readonly sha256: string }
   | { readonly kind: "create-role" | "write-role-policy" | "create-profile" | "add-role-to-profile" }
   | { readonly kind: "create-group"; readonly vpcId: string }
@@ -59,6 +67,8 @@ const TEXTS: { readonly [Kind in DeployStep["kind"]]: (step: StepOf<Kind>, names
     "create-bucket": (_, { bucket }) => `+ bucket ${bucket}, private`,
     "tag-bucket": (_, { bucket }) => `~ tags of the bucket ${bucket}`,
     "upload-bundle": ({ bundle }) => `+ bundle ${bundleText(bundle)} in the bucket`,
+    "upload-node": ({ release, architecture }) =>
+      `+ Node ${release.version} for ${architecture} in the bucket`,
     "upload-backup": () => "+ backup in the bucket, until all nodes have its data",
     "delete-backup": () => "- backup in the bucket",
     "create-role": (_, { role }) => `+ instance role ${role}`,
@@ -103,9 +113,9 @@ export function stepText(step: DeployStep, names: ResourceNames): string {
   return (TEXTS[step.kind] as (step: DeployStep, names: ResourceNames) => string)(step, names);
 }
 
-/** Returns a bundle's version and shortened hash. */
-export function bundleText({ version, sha256 }: BundleName): string {
-  return `${version} (${sha256.slice(0, 12)})`;
+/** Returns a bundle's version, its shortened hash and its Node. */
+export function bundleText({ version, sha256, node }: BundleName): string {
+  return `${version} (${sha256.slice(0, 12)}${node ? `, Node ${node.version}` : ""})`;
 }
 
 function ruleText(rule: OwnRule): string {

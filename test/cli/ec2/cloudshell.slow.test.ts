@@ -7,6 +7,8 @@ import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { NODE_20, shellWith, stockNode } from "../../support/stock-node.ts";
 import { FIRST_SESSION_LINES, SESSION_LINES } from "./support/cloudshell.ts";
+import { NodeMirror } from "./support/node-mirror.ts";
+import { nodeTarball } from "./support/node-tarball.ts";
 
 const run = promisify(execFile);
 const CHECKOUT = join(import.meta.dirname, "../../..");
@@ -42,9 +44,14 @@ async function session(directory: string, home: string, lines: readonly string[]
       // There is no AWS here. restricted-accounts.test.ts runs these commands on the model.
       .replace(/^node \S+ ec2 .*/, "$& --help"),
   );
+  const mirror = new NodeMirror([]);
+  mirror.publish(process.versions.node, { "linux-x64.tar.gz": nodeTarball() });
+  const { url, close } = await mirror.listen();
+  onTestFinished(() => void close());
   const env = {
     ...shellWith(stockNode(NODE_20)),
     HOME: home,
+    NODEJS_ORG_MIRROR: url,
     // Keep the user's registry.
     npm_config_userconfig: process.env.npm_config_userconfig ?? join(homedir(), ".npmrc"),
   };
@@ -54,7 +61,7 @@ async function session(directory: string, home: string, lines: readonly string[]
     env,
   });
   rmSync(temporary, { recursive: true });
-  expect(stdout).toMatch(/^Node v20\.\S+, npm 10\..*\nNode v26\.\S+, npm 11\.\S+\n$/s);
+  expect(stdout).toMatch(/^Node v20\.\S+, npm 10\..*\nNode v26\.\S+, npm 1[1-9]\.\S+\n$/s);
   return stdout;
 }
 

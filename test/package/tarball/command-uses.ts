@@ -172,8 +172,9 @@ export const EC2_USE: CommandUse = {
   async run(raftLite) {
     const moto = await Moto.start();
     raftLite.sandbox.atEnd(() => moto.stop());
-    const { AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY } = moto.env;
-    const env = { AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY };
+    const { AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, NODEJS_ORG_MIRROR } =
+      moto.env;
+    const env = { AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, NODEJS_ORG_MIRROR };
     const ec2 = (line: string, exitCode = 0) => raftLite.run(["ec2", ...line.split(" ")], env, exitCode);
     expect(await ec2("doctor --policy")).toContain("123456789012");
     await ec2("up --yes --wait 0 --client-cidr 198.51.100.7/32");

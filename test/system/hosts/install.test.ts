@@ -176,17 +176,19 @@ describe.skipIf(reason !== null)("a host", () => {
       const archive = `${directory}.tar.gz`;
       writeFileSync(archive, (await loadBundle()).bytes);
       execFileSync("tar", ["-xzf", archive, "-C", directory]);
-      const program = join(directory, "raft-lite.mjs");
+      const program = join(directory, "main.mjs");
       writeFileSync(program, change(readFileSync(program, "utf8")));
       execFileSync("tar", ["-czf", archive, "-C", directory, "."]);
-      return harness.cloud.upload(readFileSync(archive));
+      return harness.cloud.uploadWithNode({ ...(await loadBundle()), bytes: readFileSync(archive) });
     }
 
     const versioned = (name: string) =>
       release(name, (program) => program.replace(/(\bRELEASE = )"[^"]+"/, `$1"${name}"`));
 
-    test("the node runs on the Node 24 that dnf installed", async () => {
-      expect(await host.outputOf(`/proc/${await node.mainPid()}/exe`, "--version")).toMatch(/^v24\./);
+    test("the node runs on its release's own Node", async () => {
+      expect(await host.outputOf("readlink", `/proc/${await node.mainPid()}/exe`)).toBe(
+        `/opt/raft-lite/releases/${first}/node\n`,
+      );
     });
 
     test("an update keeps the previous release, and the host can roll back to it", async () => {

@@ -113,9 +113,9 @@ describe.runIf(CAN_RUN)("the scripts of a release", { tags: "long" }, () => {
     machine.replace("install", '[ "$1" = -d ] || real "$@"');
     const install = machine.add("install.sh", `${RELEASES}/new`);
     machine.shell(`
-      mkdir -p usr/bin ${RELEASES}/{old,older} var/lib/raft-lite/node
+      mkdir -p ${RELEASES}/{old,older} var/lib/raft-lite/node
       echo data >var/lib/raft-lite/node/log
-      for file in usr/bin/node ${RELEASES}/{old,new}/{raft-lite,raft-lite.service,fetch}; do cp bin/curl $file; done
+      for file in ${RELEASES}/{old,new}/{node,raft-lite,raft-lite.service,fetch}; do cp bin/curl $file; done
       ln -s ~/${RELEASES}/old opt/raft-lite/current
       echo RAFT_PATIENCE_SECONDS=0 >>etc/raft-lite/node.env`);
     const state = () =>
@@ -148,43 +148,47 @@ describe.runIf(CAN_RUN)("the scripts of a release", { tags: "long" }, () => {
     expect(state()).toBe("old new old older data");
   });
 
-  /** Like `updating`, on a machine that has these versions of Node in /usr/bin. Its dnf can install Node 24. */
-  function updatingWith(nodes: Readonly<Record<string, string>>) {
+  /** Like `updating`, before the new release has its Node. That Node runs only if the file `libatomic` exists. */
+  function updatingWithoutNode() {
     const { machine, install, state } = updating();
-    for (const [name, version] of Object.entries({ ...nodes, nodejs24: "24.11.1" })) {
-      const pretend = `Object.defineProperty(process.versions, 'node', { value: '${version}' });`;
-      machine.replace(name, `exec "${process.execPath}" "$1" "${pretend} $2"`);
-    }
-    machine.shell(
-      `rm usr/bin/node; for name in ${Object.keys(nodes).join(" ")}; do mv bin/$name usr/bin; done`,
-    );
-    machine.replace("dnf", '[ "$*" = "install -y -q nodejs24" ] && cp ~/bin/nodejs24 ~/usr/bin/node-24');
+    machine.replace("uname", "echo aarch64");
+    machine.replace("aws", 'cp ~/"$(basename "$3")" "$4"');
+    machine.replace("dnf", '[ "$*" = "install -y -q libatomic" ] && touch ~/libatomic');
     machine.replace("sleep", "");
+    machine.replace("systemctl", "touch ~/restarted");
+    machine.shell(`
+      rm ${RELEASES}/new/node
+      for name in x86_64 aarch64; do
+        mkdir -p node-$name/{bin,lib/bin}; touch node-$name/lib/bin/node
+        printf '#!/bin/sh\\ncat ~/libatomic && echo %s' $name >node-$name/bin/node; chmod +x node-$name/bin/node
+        tar -czf $name.tar.gz node-$name
+        echo $name $(sha256sum <$name.tar.gz | cut -c-64) s3://bucket/$name.tar.gz >>${RELEASES}/new/node-tarballs
+      done`);
     return { machine, install, state };
   }
 
   test.for([
-    [{ "node-26": "26.1.0", "node-24": "24.11.1" }, "node-26"],
-    [{ "node-24": "24.11.1", node: "22.22.3" }, "node-24"],
-    [{ node: "24.0.0" }, "node"],
-    [{ "node-22": "22.22.3", node: "22.22.3" }, "node-24"],
-  ] as const)("with %j, a release runs on %s", ([nodes, chosen]) => {
-    const { machine, install } = updatingWith(nodes);
+    ["installs libatomic", ""],
+    ["needs no dnf if it has libatomic", "touch libatomic; echo exit 1 >bin/dnf"],
+  ] as const)("a release fetches the Node for its machine, and %s", ([, prepare]) => {
+    const { machine, install } = updatingWithoutNode();
     using _ = machine;
+    machine.shell(prepare);
     expect(install().status).toBe(0);
-    expect(machine.shell('. opt/raft-lite/current/runtime; basename "$NODE"')).toBe(chosen);
+    expect(machine.shell("opt/raft-lite/current/node")).toBe("aarch64");
   });
 
-  test("the old release is not even restarted if there is only Node 22, and dnf fails", () => {
-    const { machine, install, state } = updatingWith({ "node-22": "22.22.3", node: "22.22.3" });
+  test.for([
+    ["its Node cannot be fetched", "rm aarch64.tar.gz", "cannot be fetched"],
+    ["its Node has another checksum", "cp x86_64.tar.gz aarch64.tar.gz", "nothing of it is used"],
+    ["it names no Node", `rm ${RELEASES}/new/node-tarballs`, "names no Node for aarch64"],
+    ["dnf cannot install libatomic", "echo exit 1 >bin/dnf", "Node needs libatomic"],
+  ] as const)("a release does not even restart the old one if %s", ([, prepare, reason]) => {
+    const { machine, install, state } = updatingWithoutNode();
     using _ = machine;
-    machine.replace("dnf", "exit 1");
-    machine.replace("systemctl", "echo systemctl was called");
-    expect(install()).toEqual({
-      status: 1,
-      output: expect.stringMatching(/^raft-lite: Node 24 or newer was not found, .* ec2 replace \w+\n$/),
-    });
-    expect(state()).toBe("old new old older data");
+    machine.shell(prepare);
+    expect(install()).toEqual({ status: 1, output: expect.stringContaining(reason) });
+    expect([state(), machine.run("ls restarted").status]).toEqual(["old new old older data", 2]);
   });
 
   /** Like `updating`, for the first installation on an instance that was told to restore a backup. */

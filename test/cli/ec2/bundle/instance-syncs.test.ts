@@ -34,6 +34,18 @@ describe.runIf(hasTool("strace") && hasTool("mkfs.ext4"))("an instance's scripts
     machine.shell("opt/raft-lite/real-fetch bucket key $(sha256sum <bundle.tar.gz | cut -c-64) region");
     expect(callsOf(machine)).toBe("tar sync syncfs mv");
   });
+
+  test("sync a release's Node before it gets its name", () => {
+    using machine = tracing("tar", "sync", "mv");
+    machine.replace("aws", 'cp ~/node.tar.gz "$4"');
+    const install = machine.add("install.sh", "release");
+    machine.shell(`
+      install -D bin/mount node/bin/node; tar -czf node.tar.gz node; rm calls
+      echo $(uname -m) $(sha256sum <node.tar.gz | cut -c-64) s3://bucket/key >release/node-tarballs`);
+    // The release has no program, so the installation ends after this step.
+    expect(install().output).toContain("does not run under its Node");
+    expect(callsOf(machine)).toBe("tar sync syncfs mv");
+  });
 });
 
 test.skipIf(IS_WINDOWS)("a new voter durably deletes its permission to reuse a member's id", () =>

@@ -117,10 +117,10 @@ describe("an ec2 command that is killed at any AWS request and rerun reaches the
     expect(wanted.restores).toBe(1);
   });
 
-  test("`ec2 update` from release 0.11 can be killed at any AWS request and rerun", async () => {
+  test("`ec2 update` from release 0.12 can be killed at any AWS request and rerun", async () => {
     await sweep(
       async (d) => {
-        d.bundle = bundleOf("old", "0.11.0");
+        d.bundle = bundleOf("old", "0.12.0");
         await d.up();
         d.bundle = bundleOf("new");
       },

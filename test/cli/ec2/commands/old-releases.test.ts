@@ -6,7 +6,7 @@ import { instanceOf, onCloud } from "../support/on-cloud.ts";
 
 /** Updates of a cluster whose release cannot run beside this one. */
 
-async function runningRelease(version = "0.11.0"): Promise<Deployment> {
+async function runningRelease(version = "0.12.0"): Promise<Deployment> {
   const d = onCloud();
   d.bundle = bundleOf("old", version);
   await d.up();
@@ -34,11 +34,11 @@ async function expectAllRun(d: Deployment, version: string): Promise<void> {
   expect({ quorum, nodes }).toMatchObject({ quorum: true, nodes: [node, node, node] });
 }
 
-describe("`ec2 update` from a release before 0.12", () => {
+describe("`ec2 update` from a release before 0.13", () => {
   test.each([
     ["0.2.0", /^Restart 3 of 3/],
-    ["0.11.0", /^Restart 3 of 3/],
-    ["0.12.0", /^Update 3 of 3/],
+    ["0.12.0", /^Restart 3 of 3/],
+    ["0.13.0", /^Update 3 of 3/],
   ])("from %s, it asks once: %s", async (version, question) => {
     const d = await runningRelease(version);
     expect((await d.update()).error).toBeNull();
@@ -84,7 +84,7 @@ describe("`ec2 update` from a release before 0.12", () => {
     );
     expect((await runUnchanged(d, "up")).error?.message).toContain("ec2 update --rollback");
     expect((await d.update({ rollback: true })).error).toBeNull();
-    await expectAllRun(d, "0.11.0");
+    await expectAllRun(d, "0.12.0");
   });
 
   test("`update` and `up` do not wait for each other if an instance is stopped", async () => {
@@ -102,13 +102,13 @@ describe("`ec2 update` from a release before 0.12", () => {
   test("until then, `replace --keep-id` discards no data, because the old release may not take the id back", async () => {
     const { error } = await runUnchanged(await runningRelease(), "replace B --keep-id --force");
     expect(error?.message).toMatch(
-      /runs 0\.11\.0: run `.* ec2 update .*` first, or `.* replace B --new-node/,
+      /runs 0\.12\.0: run `.* ec2 update .*` first, or `.* replace B --new-node/,
     );
   });
 
   test("until then, `replace` and `up` keep the cluster on its own release", async () => {
     const d = await runningRelease();
     expect([(await d.replace("B")).code, (await d.up()).code]).toEqual([0, 0]);
-    await expectAllRun(d, "0.11.0");
+    await expectAllRun(d, "0.12.0");
   });
 });

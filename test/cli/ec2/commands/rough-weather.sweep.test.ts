@@ -7,6 +7,7 @@ import type { Run } from "../support/deployment.ts";
 import { Deployment } from "../support/deployment.ts";
 import { ingress, inventory, leaks, shape, untagged } from "../support/inventory.ts";
 import { mockClients } from "../support/mock-clients.ts";
+import { MIRRORED_NODE } from "../support/node-mirror.ts";
 
 const RUNS = 200;
 /** With this seed, an instance terminates while its volume is being attached. */
@@ -151,7 +152,11 @@ function placesOf(d: Deployment): string[] {
 }
 
 function expectWhole(d: Deployment): void {
-  expect(shape(d.cloud)).toEqual(WHOLE);
+  expect(
+    shape(d.cloud)
+      .map((line) => line.replace(/\/\w{64}\./, "/HASH."))
+      .sort(),
+  ).toEqual(WHOLE);
   expect(untagged(d.cloud, CLUSTER_TAG, "raft-lite")).toEqual([]);
   expect(ingress(d.cloud).map((rule) => rule.split(" ").slice(-2).join(" "))).toEqual([
     expect.stringMatching(/^7000-7000 sg-/),
@@ -173,7 +178,9 @@ const WHOLE = [
   ]),
   `bucket ${OWN}-123456789012-us-east-1: closed`,
   `group: ${OWN}`,
-  `object ${OWN}-123456789012-us-east-1/bundles/da43af24c37eae760a89dd66f1553f3ac54b6a7d20046be4a28bd79fcc5798a9.tar.gz`,
+  ...["", `.node-v${MIRRORED_NODE}-linux-x64`, `.node-v${MIRRORED_NODE}-linux-arm64`].map(
+    (name) => `object ${OWN}-123456789012-us-east-1/bundles/HASH${name}.tar.gz`,
+  ),
   "parameter /raft-lite/raft-lite/ca: SecureString",
   "parameter /raft-lite/raft-lite/certificate: SecureString",
   "parameter /raft-lite/raft-lite/cluster: String",

@@ -72,12 +72,12 @@ test("--auth on a cluster without instances deploys the local release, and allow
   const d = onCloud();
   d.cloud.misbehaviour.denied.add("iam:CreateInstanceProfile");
   expect((await d.up({ requested: { auth: false } })).stdout).toContain("up --no-auth");
-  expect(stored(d, RECORD)).toContain(d.bundle.sha256);
+  expect(stored(d, RECORD)).toContain(d.bundle.version);
   d.cloud.misbehaviour.denied.clear();
   d.bundle = bundleOf("second");
   expect(await d.up({ requested: { auth: true } })).toMatchObject({ code: 0 });
   expect(JSON.parse(stored(d, RECORD)!)).toMatchObject({
-    bundle: { sha256: d.bundle.sha256 },
+    bundle: { version: d.bundle.version },
     previousBundle: null,
   });
 });

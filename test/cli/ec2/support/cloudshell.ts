@@ -1,13 +1,13 @@
 /** The guide's lines for AWS CloudShell. docs.test.ts compares them with the guide, and cloudshell.slow.test.ts runs them. */
 
-/**
- * These begin every session. Node 26 links libatomic, which Amazon Linux may lack. Amazon's npm always runs on the Node that it
- * came with, so it is replaced too.
- */
+/** These begin every session, and install Node on an instance that is set up by hand. Node 26 links libatomic. */
 export const SESSION_LINES: readonly string[] = [
   "sudo dnf install -y libatomic",
-  "npm install --prefix /tmp/node --cache /tmp/npm --ignore-scripts=false node@26.15.1 npm@11.21.3",
-  "export PATH=/tmp/node/node_modules/.bin:$PATH",
+  // biome-ignore lint/suspicious/noTemplateCurlyInString: this is shell syntax.
+  "site=${NODEJS_ORG_MIRROR:-https://nodejs.org/dist}/latest-v26.x",
+  "mkdir -p /tmp/node && cd /tmp/node && curl -fsSL $site/SHASUMS256.txt | grep linux-x64.tar.gz > sum",
+  "curl -fsSLO $site/$(cut -c67- sum) && sha256sum -c sum && tar -xzf $(cut -c67- sum) --strip-components=1",
+  "cd && export PATH=/tmp/node/bin:$PATH",
 ];
 
 export const FIRST_SESSION_LINES: readonly string[] = [

@@ -43,6 +43,17 @@ interface Told {
 /** The members of a cluster, each with the volume that holds its data; null: its place is still open. */
 type Members = Map<string, string | null>;
 
+interface Installed {
+  /** The hash of the bundle as `bundleOf` made it, before its Node was added. */
+  readonly sha256: string;
+  /** The version of the Node that the bundle names, or null. */
+  readonly node: string | null;
+  readonly since: number;
+}
+
+const GZIP_START = "\x1f\x8b\x08";
+const hashOf = (bytes: Uint8Array): string => createHash("sha256").update(bytes).digest("hex");
+
 interface Node {
   readonly instance: Instance;
   readonly launched: Told;
@@ -74,8 +85,8 @@ export class FakeNodes {
   brokenBundle: string | null = null;
   /** The node that first used each volume. The data directory belongs to that node forever. */
   readonly disks = new Map<string, string>();
-  /** The bundle that each instance runs, and since when. */
-  readonly installed = new Map<string, { sha256: string; since: number }>();
+  /** What each instance runs. */
+  readonly installed = new Map<string, Installed>();
   /** Nodes in the order in which they were given other bundles. */
   readonly installs: string[] = [];
   /** By instance: the certificate that it has fetched, and the CA's that came with it. */
@@ -291,11 +302,7 @@ export class FakeNodes {
     return true;
   }
 
-  #install(
-    instance: Instance,
-    bundle: Told["bundle"],
-    delayMs = 0,
-  ): { sha256: string; since: number } | null {
+  #install(instance: Instance, bundle: Told["bundle"], delayMs = 0): Installed | null {
     const stored = this.#cloud.s3.buckets.get(bundle.bucket)?.objects.get(bundle.key);
     const policies = instance.profile === null ? [] : this.#cloud.iam.policiesOf(instance.profile);
     if (
@@ -304,8 +311,18 @@ export class FakeNodes {
     ) {
       return null;
     }
-    if (createHash("sha256").update(stored.body).digest("hex") !== bundle.sha256) return null;
-    const running = { sha256: bundle.sha256, since: this.#cloud.world.now - RESTART_MS + delayMs };
+    if (hashOf(stored.body) !== bundle.sha256) return null;
+    const text = Buffer.from(stored.body).toString("latin1");
+    const tarballs = [...text.matchAll(/ (\w{64}) s3:\/\/([^/]+)\/(\S+node-v([\d.]+)-\S+)\n/g)];
+    for (const [, sha256, bucket = "", key = ""] of tarballs) {
+      const tarball = this.#cloud.s3.buckets.get(bucket)?.objects.get(key);
+      if (tarball === undefined || hashOf(tarball.body) !== sha256) return null;
+    }
+    const running = {
+      sha256: hashOf(stored.body.subarray(text.lastIndexOf(GZIP_START))),
+      node: tarballs[0]?.[4] ?? null,
+      since: this.#cloud.world.now - RESTART_MS + delayMs,
+    };
     this.installed.set(instance.id, running);
     return running;
   }

@@ -3,6 +3,7 @@ import { resolve } from "node:path";
 import { CLIENT_PORT } from "../../../../cli/ec2/plan/names.ts";
 import { hasTool } from "../../../support/process/find-tool.ts";
 import { Running } from "../../../support/process/running.ts";
+import { NodeMirror } from "./node-mirror.ts";
 import type { Tap } from "./tap.ts";
 import { openTap } from "./tap.ts";
 
@@ -55,12 +56,16 @@ export function whyNoMoto(): string | null {
   return `no moto on this machine (pip install 'moto[server]'): ${error?.message ?? stderr.trim().split("\n").at(-1)}`;
 }
 
-/** An emulator with only an account's default resources, behind a proxy (`Tap`). */
+type Mirror = Awaited<ReturnType<NodeMirror["listen"]>>;
+
+/** An emulator with only an account's default resources, behind a proxy (`Tap`), and a mirror of Node's downloads. */
 export class Moto {
   readonly tap: Tap;
   readonly #server: Running;
+  readonly #mirror: Mirror;
 
-  private constructor(server: Running, tap: Tap) {
+  private constructor(server: Running, tap: Tap, mirror: Mirror) {
+    this.#mirror = mirror;
     this.#server = server;
     this.tap = tap;
   }
@@ -71,7 +76,7 @@ export class Moto {
       env: { ...process.env, AWS_EC2_METADATA_DISABLED: "true" },
     });
     const port = Number((await server.line(/^port \d+$/)).split(" ")[1]);
-    return new Moto(server, await openTap(port));
+    return new Moto(server, await openTap(port), await new NodeMirror().listen());
   }
 
   /** The environment that makes a program use this emulator instead of AWS. */
@@ -84,6 +89,7 @@ export class Moto {
       AWS_SECRET_ACCESS_KEY: "x",
       AWS_EC2_METADATA_DISABLED: "true",
       AWS_REGION: "us-east-1",
+      NODEJS_ORG_MIRROR: this.#mirror.url,
     };
   }
 
@@ -117,6 +123,7 @@ export class Moto {
   }
 
   async stop(): Promise<void> {
+    this.#mirror.close();
     await this.tap.close();
     await this.#server.kill();
   }

@@ -1,8 +1,11 @@
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import type { Architecture, Bundle } from "../../../../cli/ec2/plan/model.ts";
 import { bundleKey } from "../../../../cli/ec2/plan/names.ts";
+import { tarballKey, withNode } from "../../../../cli/ec2/plan/node-release.ts";
 import type { BundleSource } from "../../../../cli/ec2/plan/user-data.ts";
+import { nodeTarball } from "../../../cli/ec2/support/node-tarball.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { CHECKOUT } from "../../../support/process/sandbox.ts";
 
@@ -40,6 +43,17 @@ export class Cloud {
   upload(bytes: Uint8Array, sha256: string = createHash("sha256").update(bytes).digest("hex")): BundleSource {
     this.putObject(this.#bucket, bundleKey(sha256), bytes);
     return { bucket: this.#bucket, sha256 };
+  }
+
+  /** Uploads this Node, and a bundle that names it. The file of the other architecture does not exist. */
+  uploadWithNode(bundle: Bundle): BundleSource {
+    const tarball = nodeTarball();
+    const own = process.arch as Architecture;
+    const none = "0".repeat(64);
+    const sha256 = { x64: none, arm64: none, [own]: createHash("sha256").update(tarball).digest("hex") };
+    const node = { version: process.versions.node, sha256 };
+    this.putObject(this.#bucket, tarballKey(node, own), tarball);
+    return this.upload(withNode(bundle, node, this.#bucket).bytes);
   }
 
   putObject(bucket: string, key: string, bytes: Uint8Array): void {

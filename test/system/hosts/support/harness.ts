@@ -60,7 +60,7 @@ export class HostsHarness {
       const vpc = await Vpc.open(sandbox);
       const cloud = new Cloud(sandbox, "raft-lite-lab-123456789012-us-east-1");
       cloud.setParameter(SECRET_PARAMETER, SECRET);
-      const bundle = cloud.upload((await loadBundle()).bytes);
+      const bundle = cloud.uploadWithNode(await loadBundle());
       const interfaces = new Map<string, NetworkInterface>();
       const nodes: HostNode[] = [];
       for (const id of [...IDS, "D"] as const) {

@@ -7,6 +7,8 @@ import type { Instance } from "../../../cli/ec2/support/ec2-instance.ts";
 import type { Answered } from "../../../cli/ec2/support/fake-cloud.ts";
 import { FakeCloud } from "../../../cli/ec2/support/fake-cloud.ts";
 import type { Call } from "../../../cli/ec2/support/misbehaviour.ts";
+import { NodeMirror } from "../../../cli/ec2/support/node-mirror.ts";
+import { nodeTarball } from "../../../cli/ec2/support/node-tarball.ts";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { CHECKOUT, NODE } from "../../../support/process/sandbox.ts";
@@ -36,6 +38,12 @@ export class Region {
   readonly scripts: string[] = [];
   /** What the instances see of S3 and SSM. */
   readonly files: Cloud;
+  /** Its latest Node 26 is the one that runs the tests. */
+  readonly mirror = new NodeMirror([]);
+  /** The `raft-lite` that the operator runs. */
+  program = join(CHECKOUT, "bin/raft-lite.js");
+  #mirrorUrl = "";
+  readonly #copied = new WeakSet<Uint8Array>();
   readonly #sandbox: Sandbox;
   readonly #vpc: Vpc;
   readonly #socket: string;
@@ -52,6 +60,7 @@ export class Region {
     this.#socket = join(sandbox.folder("aws"), "socket");
     this.model.ssm.commands.execute = async ({ id }, lines) => {
       this.scripts.push(lines.join("\n"));
+      this.#copyObjects();
       await sleep(this.deliveryMs);
       return (await this.#hosts.get(id)!).runScript(lines);
     };
@@ -67,7 +76,16 @@ export class Region {
     }).listen(region.#socket);
     sandbox.atEnd(() => server.close());
     await once(server, "listening");
+    await region.#openMirror();
     return region;
+  }
+
+  async #openMirror(): Promise<void> {
+    this.mirror.publish(process.versions.node, { [`linux-${process.arch}.tar.gz`]: nodeTarball() });
+    const socket = join(this.#sandbox.folder("mirror"), "socket");
+    this.#sandbox.atEnd((await this.mirror.listen(socket)).close);
+    const relay = this.operator.spawn("mirror", NODE, [join(import.meta.dirname, "relay.ts"), socket]);
+    this.#mirrorUrl = await relay.line(/^http:/);
   }
 
   /** Starts `raft-lite ec2 …`. */
@@ -86,9 +104,10 @@ export class Region {
       AWS_ACCESS_KEY_ID: "x",
       AWS_SECRET_ACCESS_KEY: "x",
       AWS_EC2_METADATA_DISABLED: "true",
+      NODEJS_ORG_MIRROR: this.#mirrorUrl,
     };
     const [program, ...enter] = this.#vpc.client.enter;
-    const command = [...enter, NODE, join(CHECKOUT, "bin/raft-lite.js"), ...words];
+    const command = [...enter, NODE, this.program, ...words];
     return this.#sandbox.run(words.join(" "), program!, command, { env });
   }
 
@@ -121,13 +140,12 @@ export class Region {
 
   /** Makes the machines and their files what the model says. */
   async #follow(): Promise<void> {
-    const { ec2, s3, ssm } = this.model;
+    const { ec2, ssm } = this.model;
     for (const [name, { value }] of ssm.parameters) this.files.setParameter(name, value);
     for (const instance of ec2.instances.all.values()) {
       const host = this.#hosts.get(instance.id);
       if (host === undefined && instance.state === "running") {
-        for (const { name, objects } of s3.buckets.values())
-          for (const [key, { body }] of objects) this.files.putObject(name, key, body);
+        this.#copyObjects();
         this.#hosts.set(instance.id, this.#launch(instance));
       } else if (host !== undefined && instance.state !== "running") {
         this.#hosts.delete(instance.id);
@@ -139,6 +157,16 @@ export class Region {
       if (ec2.interfaces.all.has(id)) continue;
       this.#interfaces.delete(id);
       await (await made).run("ip", "link", "set", "eth0", "down");
+    }
+  }
+
+  /** Copies each object once, because a host may be reading it. */
+  #copyObjects(): void {
+    for (const { name, objects } of this.model.s3.buckets.values()) {
+      for (const [key, { body }] of objects) {
+        if (!this.#copied.has(body)) this.files.putObject(name, key, body);
+        this.#copied.add(body);
+      }
     }
   }
 
