@@ -28,6 +28,10 @@ export const written: Authorize = async (
   argument: () => Promise<unknown>,
 ) => (await argument()) === "ann";
 
+export const forOperators: Authorize = async (request) => (request.headers.has("admin") ? "all" : true);
+// @ts-expect-error: "all" is the only string.
+createRaftGroups(DurableObject, { env, machine, authorize: () => "admin" });
+
 const refusal = new Response(null, { status: 401 });
 createRaftGroups(DurableObject, { env, authorize: () => refusal });
 createRaftGroups(DurableObject, {

@@ -66,7 +66,7 @@ describe("a Worker without a token and without `authorize`", () => {
     const { groups, calls } = new Stage({ settings });
     const ask = (path: string, init?: RequestInit) =>
       groups.fetch(new Request(`${PUBLIC}/g/room${path}`, init));
-    expect(await (await ask("/status")).text()).toContain("wrangler secret put RAFT_TOKEN");
+    expect(await (await ask("/status")).text()).toMatch(/wrangler secret put RAFT_TOKEN.*dev\.host/);
     for (const path of ["/health", "/A/metrics", "/v1/object/read", "/v1/changes"])
       expect(await outcomeOf(await ask(path))).toBe("403 protected");
     expect(await outcomeOf(await ask("", { method: "DELETE" }))).toBe("403 protected");

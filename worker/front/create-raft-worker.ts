@@ -13,6 +13,7 @@ import { refuse } from "../http/drain.ts";
 import { PATH_HEADER } from "../http/headers.ts";
 import { withoutPage } from "../http/page-rules.ts";
 import { checkPath } from "../http/path-prefix.ts";
+import type { AuthorizeResult } from "../http/protection.ts";
 import type { PlatformStub, StubOptions } from "../platform/platform-types.ts";
 import { Front } from "./front.ts";
 
@@ -33,9 +34,12 @@ export interface RaftWorkerOptions<Binding extends string = string> {
    * Decides whether an HTTP request is served. `fetch` responds with 403 `forbidden` if it returns false or a `Response` that
    * is not `ok`. It may read the body only from a clone. It is not called for `/health`, `/metrics`, peer routes, requests
    * with the cluster's secret, or `call`. If RAFT_TOKEN is set, a request needs the token too. With neither, the Worker
-   * responds with 403 `protected` under a public host name; `() => true` serves everyone.
+   * responds with 403 `protected` under a public host name; `() => "all"` serves everyone.
+   *
+   * If the cluster hosts an object or a state machine and RAFT_TOKEN is not set, `true` opens only the object's methods and
+   * watches and your own routes. `"all"` also opens the other routes, such as backups, and any other string is an error.
    */
-  readonly authorize?: ((request: Request) => boolean | Response | Promise<boolean | Response>) | undefined;
+  readonly authorize?: ((request: Request) => AuthorizeResult | Promise<AuthorizeResult>) | undefined;
 }
 
 export interface MethodOptions {

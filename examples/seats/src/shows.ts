@@ -15,8 +15,8 @@ export const shows = createRaftGroups(DurableObject, {
   alarm: (group) => group.expire(),
   backups: { bucket: "COPIES", keepMs: 30 * 86_400_000 },
   async authorize(request, name, method = "", argument) {
-    // All that is not listed below needs the admin token, because other routes can delete or download a show.
-    if (isAdmin(request)) return true;
+    // "all" also opens the routes that delete or download a show.
+    if (isAdmin(request)) return "all";
     if (!NAMES.includes(name)) return false;
     if (method === "seats") return true;
     if (!USER_METHODS.includes(method)) return false;

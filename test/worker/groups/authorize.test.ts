@@ -96,7 +96,7 @@ describe("access to a group's methods and sockets", () => {
   });
 
   it("a client cannot choose the watched read by the internal header or route", async () => {
-    const { stage } = open((_request, _name, method) => method !== "shout");
+    const { stage } = open((_request, _name, method) => method !== "shout" && "all");
     const headers = { ...UPGRADE, [WATCH_HEADER]: '["shout","private",true]' };
     for (const route of ["raft/watch", "A/raft/watch"])
       expect((await stage.ask(`/g/room/${route}`, { headers })).status).toBe(403);
@@ -122,10 +122,10 @@ describe("the result of `authorize`", () => {
     expect(stage.calls).toEqual([]);
   });
 
-  it("a Response that is ok and any other truthy result allow, and a falsy result refuses", async () => {
+  it("a Response that is ok and any other object allow, and a falsy result refuses", async () => {
     const statusOf = async (verdict: unknown) =>
       (await open(() => verdict as boolean).post("read", "")).status;
-    for (const verdict of [new Response(null, { status: 204 }), "ann", { ok: false }])
+    for (const verdict of [new Response(null, { status: 204 }), "all", { ok: false }])
       expect(await statusOf(verdict)).toBe(200);
     for (const verdict of [undefined, null, 0, ""]) expect(await statusOf(verdict)).toBe(403);
   });

@@ -11,7 +11,7 @@ const cluster = createRaftWorker();
 const groups = createRaftGroups(DurableObject, {
   env,
   machine: till,
-  authorize: (_, name, method) => name !== "listed" || method === "count",
+  authorize: (_, name, method) => (name === "listed" ? method === "count" : "all"),
 });
 const local = createRaftGroups(DurableObject, {
   env,

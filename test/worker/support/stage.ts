@@ -38,7 +38,7 @@ export type MemberClass = new (
 ) => { webSocketMessage(socket: WebSocket, message: unknown): void };
 
 export interface StageOptions<Machine extends GroupMachine>
-  extends Pick<RaftGroupsOptions<boolean | Response>, "place" | "path" | "authorize"> {
+  extends Pick<RaftGroupsOptions<boolean | "all" | Response>, "place" | "path" | "authorize"> {
   readonly machine?: Machine;
   readonly alarm?: (group: GroupHandle<Machine>, name: string) => unknown;
   /** Settings in addition to RAFT_CHAOS=1. The timings are the defaults. */
