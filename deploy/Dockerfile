@@ -13,6 +13,8 @@ RUN npm install --global --ignore-scripts --no-audit --no-fund --no-update-notif
 USER 1000:1000
 # A subdirectory, because the root of a volume may hold lost+found and belong to root.
 ENV RAFT_DATA_DIR=/data/node
+# Rootless Podman and sidecars make every caller look local, so a node starts only with tokens or RAFT_NO_AUTH=1.
+ENV RAFT_IN_IMAGE=1
 VOLUME /data
 EXPOSE 8000
 HEALTHCHECK --interval=10s --timeout=10s --start-period=30s CMD ["raft-lite", "health"]

@@ -20,8 +20,10 @@ export interface NodeSettings {
   readonly clientPort: number | null;
   /** Name or address of the interface to listen on. */
   readonly host: string;
-  /** True if neither tokens nor a host were given. The node then serves only its own machine and its peers (http/protection.ts). */
+  /** True without tokens, unless the node was opened. It then serves only its own machine and its peers (http/protection.ts). */
   readonly isProtected?: boolean | undefined;
+  /** A warning about the settings, which is logged after the start line. */
+  readonly warning?: string | undefined;
   /** The other nodes. Empty for a single-node cluster. */
   readonly peers: readonly ListedPeer[];
   /** How the node joins the cluster of `peers`. If null, a new node bootstraps a cluster with them. */

@@ -18,6 +18,7 @@ import { optionsProblem } from "../shared/util/known-options.ts";
 import { DEFAULT_PORT, LOCAL_HOST, TRACE_DIRECTORY } from "./defaults.ts";
 import type { NodeSettings } from "./node-settings.ts";
 import { checkPorts, readAutoJoin, readHost, readJoinOptions, readPeers, readUrl } from "./options/checks.ts";
+import { isOpened } from "./options/opening.ts";
 import { checkPath } from "./options/paths.ts";
 import { checkPeerRoutes } from "./options/peer-routes.ts";
 import { ownAddresses } from "./options/self.ts";
@@ -39,10 +40,12 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
    */
   readonly clientPort?: number | undefined;
   /**
-   * The host name or address to listen on. The default, 127.0.0.1, avoids exposing the node to the network by accident. If
-   * nodes run on other machines, use an address such as 0.0.0.0, and set a secret and a token.
+   * The host name or address to listen on. The default, 127.0.0.1, avoids exposing the node to the network by accident.
+   * Without `token`, the node serves only its own machine and those of its peers, but 0.0.0.0 and `::` open it to everyone.
    */
   readonly host?: string | undefined;
+  /** Serves everyone who can reach the node, also through a proxy. It cannot be combined with `token`. */
+  readonly noAuth?: boolean | undefined;
   /**
    * The other nodes: `http://host:port`, `host:port` or `ID=host:port`. An entry for this node is ignored. The list defines
    * the members when the cluster is bootstrapped, and only supplies addresses afterwards. Default: a single-node cluster.
@@ -94,7 +97,8 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly tls?: TlsSettings | undefined;
   /**
    * The token that clients must present, including on your custom routes. In a cluster of several nodes, it needs `secret`,
-   * `tls.caFile` or `clientPort`. With a token, `log` gets no values.
+   * `tls.caFile` or `clientPort`. With a token, `log` gets no values. An undefined token is rejected if the node would be
+   * open without it, because it usually comes from an unset environment variable.
    */
   readonly token?: string | (() => string) | undefined;
   /**
@@ -153,6 +157,7 @@ const OPTIONS: KnownOptions<StartNodeOptions> = {
   port: true,
   clientPort: true,
   host: true,
+  noAuth: true,
   peers: true,
   autoJoin: true,
   join: true,
@@ -222,6 +227,7 @@ export function readStartNodeOptions(
     if (typeof path === "string") checkPath(name, path);
   // Throws for a malformed secret or token, before the data directory is touched.
   guards({ secret, token });
+  checkOpening(options);
   const port = whole("port", options.port ?? DEFAULT_PORT, 0, 65535);
   const clientPort =
     options.clientPort === undefined ? null : whole("clientPort", options.clientPort, 0, 65535);
@@ -236,7 +242,7 @@ export function readStartNodeOptions(
     port,
     clientPort,
     host,
-    isProtected: options.host === undefined && token === undefined,
+    isProtected: token === undefined && !isOpened(options),
     peers: readPeers({ peers, join: joined }, self, "peers", "join"),
     joins: readJoinOptions({ id, join: joined, replace, learner }, ""),
     autoJoin: readAutoJoin({ peers, autoJoin: options.autoJoin }, self, "autoJoin", "peers"),
@@ -260,6 +266,17 @@ export function readStartNodeOptions(
     settings.peers.length > 0,
   );
   return settings;
+}
+
+function checkOpening(options: Pick<StartNodeOptions, "host" | "noAuth" | "token">): void {
+  const { noAuth = false, token } = options;
+  if (typeof noAuth !== "boolean") throw usageError("noAuth must be true or false");
+  if (noAuth && token !== undefined)
+    throw usageError("noAuth cannot be combined with token; remove one of them");
+  if ("token" in options && token === undefined && isOpened(options))
+    throw usageError(
+      "token is undefined, so the node would serve everyone who can reach it. Pass a token, or omit the option if you intend that",
+    );
 }
 
 function checkLists(options: Pick<StartNodeOptions, keyof typeof LIST_ITEMS>): void {

@@ -89,6 +89,8 @@ export const regions = {
   /** Returns the cells of a row. `checkout` is the package of Raft Lite, or null for etcd. */
   async measure(checkout: string | null, seconds: number, megabits: number): Promise<string[]> {
     process.env.ETCD_SNAPSHOT_COUNT = "1000";
+    // The client is on no member's machine. Older releases ignore the variable, whereas they would reject the flag.
+    process.env.RAFT_NO_AUTH = "1";
     using owner = new DisposableStack();
     await using cluster =
       checkout === null ? new EtcdCluster() : Object.assign(new RaftLiteCluster(), { checkout });

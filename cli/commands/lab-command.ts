@@ -91,6 +91,8 @@ async function runFlags({ patience, json, each, jobs, ...flags }: LabFlags): Pro
 async function judgeProgram(options: LabOptions, json: boolean | undefined): Promise<void> {
   const { out } = options;
   if (options.cmd === undefined) dropVariables(nodeCommand(), "lab");
+  // The lab's nodes are temporary and hold only its own test data.
+  delete process.env.RAFT_IN_IMAGE;
   const isOfClass = isSupervised();
   // `lab --each` stops its child processes by closing their IPC channel, because on Windows a signal would kill a child
   // before it has stopped its nodes.

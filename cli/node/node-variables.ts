@@ -78,6 +78,9 @@ function readVariables(command: Command): void {
   );
   for (const option of fromVariables(command))
     if (CONFLICTS[option.attributeName() as keyof GivenFlags]?.(typed, all)) unset(option);
+  const noAuth = fromVariables(command).find(({ long }) => long === "--no-auth");
+  if (noAuth !== undefined && all.tokenFile !== undefined)
+    unset(noAuth).setOptionValue("overridesNoAuth", true);
   // A RAFT_LOG_LEVEL that was meant for another program must not stop the node.
   const level = fromVariables(command).find(({ long }) => long === "--log-level");
   if (level !== undefined && all.logLevel !== "info" && all.logLevel !== "notice") {

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { peerRouteGuard } from "../../ec2-node/options/peer-routes.ts";
 import { parsePeers } from "../../ec2-node/options/peers.ts";
 import type { Joiner } from "../../ec2-node/restored/joiners.ts";
 import { emptyDirectoryFor, hostOf } from "../../ec2-node/restored/joiners.ts";
@@ -9,6 +10,7 @@ import { whereItRuns } from "../support/terminal/shell-text.ts";
 import type { Changes } from "./node-line.ts";
 import { nodeLine, SECRET_FILE, SHARE_SECRET } from "./node-line.ts";
 import type { ProcessSettings } from "./process-settings.ts";
+import { guardingOf } from "./process-settings.ts";
 
 /**
  * Explains why a node cannot start from a restored directory with the given flags, and prints the shell commands to use
@@ -22,8 +24,9 @@ export function explainRestored(error: unknown, command: Command, node: ProcessS
 
 function restoredLines(command: Command, node: ProcessSettings, joiners: readonly Joiner[]): string[] {
   const cause = `raft-lite: ${node.dataDirectory} was restored from a backup and forms a separate cluster`;
+  const isProtected = node.isProtected === true || peerRouteGuard(guardingOf(node)) === "protected";
   const needsSecret =
-    node.isProtected === true && node.secret === null && joiners.some(({ machine }) => !isLoopback(machine));
+    isProtected && node.secret === null && joiners.some(({ machine }) => !isLoopback(machine));
   const line = (changes: Changes) =>
     `  ${nodeLine(command, { ...changes, ...(needsSecret && { "--secret-file": SECRET_FILE }) })}`;
   const alone = line({ "--peers": null, "--join": null, "--replace": null, "--learner": null });

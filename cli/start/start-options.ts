@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import { readHost } from "../../ec2-node/options/checks.ts";
+import { isOpened } from "../../ec2-node/options/opening.ts";
 import { localAddress } from "../../ec2-node/options/self.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { readHostNames, readOrigins } from "../../shared/config/page-settings.ts";
@@ -10,7 +11,10 @@ import { readTrace } from "../node/process-settings.ts";
 
 /** The flags of `start` as typed. */
 export interface StartFlags
-  extends Pick<NodeFlags, "port" | "allowOrigin" | "hostName" | "labTiming" | "trace" | "verbose"> {
+  extends Pick<
+    NodeFlags,
+    "port" | "noAuth" | "allowOrigin" | "hostName" | "labTiming" | "trace" | "verbose"
+  > {
   readonly host: string;
   readonly nodes: string;
   readonly dataDir: string;
@@ -28,6 +32,8 @@ export interface LocalNode {
 export interface StartOptions {
   readonly dataDirectory: string;
   readonly host: string;
+  /** Whether the nodes serve only this machine. */
+  readonly isProtected: boolean;
   readonly nodes: readonly LocalNode[];
   readonly pages: PageOptions;
 }
@@ -56,6 +62,7 @@ export function readStartOptions(flags: StartFlags): StartOptions {
     const args = ["node", "--id", id, "--port", String(port), "--host", host];
     if (peers.length > 0) args.push("--peers", peers.join(","));
     args.push("--data-dir", join(flags.dataDir, id));
+    if (flags.noAuth) args.push("--no-auth");
     if (allowOrigins.length > 0) args.push("--allow-origin", allowOrigins.join(","));
     if (hostNames.length > 0) args.push("--host-name", hostNames.join(","));
     if (flags.labTiming) args.push("--lab-timing");
@@ -63,5 +70,11 @@ export function readStartOptions(flags: StartFlags): StartOptions {
     if (flags.verbose) args.push("--verbose");
     return { id, port, url, args };
   });
-  return { dataDirectory: flags.dataDir, host, nodes, pages: { allowOrigins, hostNames } };
+  return {
+    dataDirectory: flags.dataDir,
+    host,
+    isProtected: !isOpened(flags),
+    nodes,
+    pages: { allowOrigins, hostNames },
+  };
 }

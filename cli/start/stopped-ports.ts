@@ -1,4 +1,5 @@
 import { nodeHttpHost } from "../../ec2-node/http/http-host.ts";
+import { Protection } from "../../ec2-node/http/protection.ts";
 import type { HttpServer } from "../../ec2-node/http/server.ts";
 import { listen } from "../../ec2-node/http/server.ts";
 import { withPage } from "../../ec2-node/http/with-page.ts";
@@ -8,6 +9,7 @@ import { errorReply } from "../../shared/http/reply.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
 import type { ExecuteChaos } from "../chaos/routes.ts";
 import { answerChaos } from "../chaos/routes.ts";
+import { secretOf } from "../support/arguments/secrets.ts";
 import type { LocalNode, StartOptions } from "./start-options.ts";
 
 /**
@@ -22,7 +24,7 @@ export async function holdPorts(
   const { host, nodes, pages } = options;
   const rules = { ...pages, members: () => nodes.map(({ url }) => url) };
   const refuse = (request: HttpRequest, error: unknown) => errorReply(nodeHttpHost, request, error);
-  const servers = stopped.map(({ id, port }) => {
+  const servers = stopped.map(async ({ id, port }): Promise<HttpServer> => {
     const details = { outcome: "none", nodes: nodes.map((node) => node.id), addresses: rules.members() };
     const message = `node ${id} is stopped; start it with POST /${id}/chaos/start`;
     const refusal = httpError(503, "stopped", message, details);
@@ -31,9 +33,26 @@ export async function holdPorts(
         (reply) => reply ?? refuse(request, refusal),
         (error) => refuse(request, error),
       );
-    return listen({ host, port, handler: withPage(behindPageRules(nodeHttpHost, rules, answer, refuse)) });
+    const handler = withPage(behindPageRules(nodeHttpHost, rules, answer, refuse));
+    const protection = options.isProtected ? protectionOf(id) : undefined;
+    const server = await listen({ host, port, handler, protection }).catch((error: unknown) => {
+      protection?.close();
+      throw error;
+    });
+    return { ...server, close: (graceMs) => server.close(graceMs).finally(() => protection?.close()) };
   });
   return (await Promise.allSettled(servers)).flatMap((one) =>
     one.status === "fulfilled" ? [one.value] : [],
   );
+}
+
+/** Protects a stopped node's port as the node did. All of its peers are on this machine. */
+function protectionOf(id: string): Protection {
+  return new Protection({
+    node: { id, clusterId: null, knownAddresses: () => [], standingOf: () => null },
+    routes: "all",
+    secret: secretOf(process.env.RAFT_SECRET) ?? undefined,
+    listeners: [],
+    onRefused: () => undefined,
+  });
 }

@@ -3,15 +3,15 @@ import type { Socket } from "node:net";
 import { BEAT_MS, CHANNEL_PATH, CHANNEL_PROTOCOL } from "../channel.ts";
 import type { ChannelOptions, PortLoad } from "./node-end.ts";
 import { NodeEnd } from "./node-end.ts";
+import { proxyHeaderIn } from "./proxy-headers.ts";
 
 const UPGRADED = `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${CHANNEL_PROTOCOL}\r\n\r\n`;
-/** An HTTP proxy sees no paths inside a channel, so its rules for them would no longer apply. */
-const PROXY_HEADERS = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
 
 /** A web page cannot set `upgrade` to anything but `websocket`, so a channel needs no cross-site checks. */
 export function asksForChannel({ method, url, headers }: IncomingMessage): boolean {
   const isUpgrade = headers.upgrade === CHANNEL_PROTOCOL && method === "GET" && url === CHANNEL_PATH;
-  return isUpgrade && !PROXY_HEADERS.some((name) => name in headers);
+  // An HTTP proxy sees no paths inside a channel, so its rules for them would no longer apply.
+  return isUpgrade && proxyHeaderIn(headers) === undefined;
 }
 
 /** The open channels (channel.ts) of one port. */

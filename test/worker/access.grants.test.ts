@@ -52,7 +52,8 @@ describe("`authorize` of groups", () => {
       expect(await ask(line, true), line).toBe("served");
     const others = ["DELETE", "GET /B/v1/backup", "GET /metrics", "GET /v1/changes", "POST /health"];
     for (const line of [...OPERATOR_ROUTES, ...others, "GET /A/chaos/../v1/backup"])
-      for (const result of [true, { name: "ann" }]) expect(await ask(line, result), line).toBe("403 forbidden");
+      for (const result of [true, { name: "ann" }])
+        expect(await ask(line, result), line).toBe("403 forbidden");
     for (const line of ["POST /v1/object/count", ...OPERATOR_READS.map((path) => `GET ${path}`), "DELETE"])
       expect(await ask(line, "all"), line).toBe("served");
   });
@@ -68,7 +69,7 @@ describe("`authorize` of groups", () => {
   });
 
   it("sets no limit for a key-value store, or for a caller with the token or the secret", async () => {
-    for (const result of [true, "ann"]) expect(await open({})("GET /status", result)).toBe("served");
+    for (const result of [true, "ann"]) expect(await open({})("PUT /v1/kv/x", result)).toBe("served");
     for (const settings of [{ RAFT_TOKEN: "s3cret" }, { RAFT_SECRET: "s3cret" }])
       expect(await open({ machine, settings })("DELETE", true, CREDENTIAL)).toBe("served");
   });

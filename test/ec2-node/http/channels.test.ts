@@ -31,6 +31,8 @@ describe("a node declines a channel", () => {
   test.each([
     "Forwarded: for=10.0.0.1",
     "X-Forwarded-For: 10.0.0.1",
+    "X-Forwarded-Host: raft.example",
+    "X-Forwarded-Proto: https",
     "X-Real-IP: 10.0.0.1",
     "Via: 1.1 proxy",
   ])("to a request with %s", async (header) => {

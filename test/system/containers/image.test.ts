@@ -101,6 +101,11 @@ describe.skipIf(!canRun("podman", "runc", "docker-compose", "curl"))("the Docker
   });
   afterAll(() => sandbox.dispose());
 
+  test("a node without tokens does not start unless it is opened", async () => {
+    const run = namespace.run("timeout 60 podman run --rm --network none -e RAFT_ID=A localhost/raft-lite");
+    await expect(run).rejects.toThrow("RAFT_NO_AUTH=1");
+  });
+
   test("the manual's Compose procedures lose no acknowledged write", async () => {
     await follow("Start");
     await untilHealthyVoters(3);

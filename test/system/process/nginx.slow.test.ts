@@ -15,8 +15,8 @@ const NGINX = findTool("nginx");
 const BLOCK = blocksOf("docs/operating/machines.md", "nginx")[0]!;
 
 /** Starts three nodes, and nginx with `block` in front of them. Returns nginx's URL. */
-async function behindNginx(sandbox: Sandbox, block: string): Promise<string> {
-  const cluster = await sandbox.cluster("ABC");
+async function behindNginx(sandbox: Sandbox, block: string, flags = ["--no-auth"]): Promise<string> {
+  const cluster = await sandbox.cluster("ABC", flags);
   cluster.start();
   await cluster.leader();
   const address = `127.0.0.1:${(await sandbox.ports(1))[0]}`;
@@ -75,6 +75,11 @@ test.skipIf(NGINX === null)(
     expect(lock.lost.aborted).toBe(false);
   },
 );
+
+test.skipIf(NGINX === null)("the manual's nginx block does not open protected nodes", async ({ sandbox }) => {
+  const url = await behindNginx(sandbox, BLOCK, []);
+  await expect(createClient({ nodes: [url] }).get("x")).rejects.toMatchObject({ code: "protected" });
+});
 
 test.skipIf(NGINX === null)("with a slash in proxy_pass, a changed key is refused", async ({ sandbox }) => {
   const url = await behindNginx(sandbox, BLOCK.replace("http://raft;", "http://raft/;"));

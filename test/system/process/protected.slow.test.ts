@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
+import { CHANNEL_PATH, CHANNEL_PROTOCOL } from "../../../ec2-node/channel.ts";
 import { PEER_PROTOCOL } from "../../../ec2-node/peers/peer-frames.ts";
 import type { Machine } from "../../support/process/machines.ts";
 import { machinesAt } from "../../support/process/machines.ts";
@@ -31,7 +32,7 @@ const writes = (from: Machine, url: string, cmd: string) =>
 const shows = (from: Machine, url: string, text: string) =>
   until(`${url} shows ${text}`, async () => (await from.curl(`${url}/status`)).text.includes(text));
 
-describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host", () => {
+describe.skipIf(!hasPrivateNetworks)("a protected node", () => {
   test.for([
     ["the first report", (one: string, other: string) => `${one},${other}`],
     ["the second report", (one: string, other: string) => `${one}, ${other}`.replaceAll("http://", "")],
@@ -64,9 +65,7 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
       ["/raft", ...UPGRADE],
     ])
       expect(await other.curl(url + path, ...flags), path).toMatchObject(PROTECTED);
-    expect((await set(other, url, "SET x=9")).json.detail).toMatch(
-      /172\.31\.99\.9.*--token-file.*--host 0\.0\.0\.0/,
-    );
+    expect((await set(other, url, "SET x=9")).json.detail).toMatch(/172\.31\.99\.9.*--token-file.*--no-auth/);
     for (const path of ["/health", "/livez", "/metrics"])
       expect((await other.curl(url + path)).status, path).toBe(200);
     // curl sends both requests on one connection.
@@ -214,7 +213,63 @@ describe.skipIf(!hasPrivateNetworks)("a node without tokens and without --host",
     }
   });
 
-  test("is open with --host, and with --token-file asks for a token and logs no value", async ({
+  test("stays protected on one address, until it is opened", async ({ sandbox }) => {
+    const [a, other] = await machinesAt(sandbox, [A, OTHER]);
+    writeFileSync(join(sandbox.directory, "secret"), SECRET);
+    await a.raftLite(`node --id A --host ${A} --secret-file secret`).line(/8000 \(protected/);
+    await a.raftLite(`node --id B --port 8001 --host ${A} --no-auth`).line(/8001 \(serves everyone/);
+    const get = async (from: Machine, port: number) => (await from.curl(`http://${A}:${port}/status`)).status;
+    expect([await get(a, 8000), await get(other, 8000), await get(other, 8001)]).toEqual([200, 403, 200]);
+  });
+
+  test.for([
+    ["", 403],
+    [" --no-auth", 200],
+  ] as const)(
+    "under `start --host ADDRESS%s`, gives another machine %i, also while it is stopped",
+    async ([flag, status], { sandbox }) => {
+      const [a, other] = await machinesAt(sandbox, [A, OTHER]);
+      const [url] = URLS;
+      a.raftLite(`start --nodes 1 --host ${A}${flag}`);
+      await writes(a, url, "SET x=1");
+      const statuses = async () => [
+        (await other.curl(`${url}/A/chaos`)).status,
+        (await other.curl(`${url}/ui`)).status,
+        (await a.curl(`${url}/A/chaos`, "-H", "via: 1.1 proxy")).status,
+      ];
+      expect(await statuses()).toEqual([status, status, status]);
+      await a.curl(`${url}/A/chaos/stop`, "-X", "POST");
+      await until("start holds the port", async () =>
+        (await a.curl(`${url}/status`)).text.includes("A is stopped"),
+      );
+      expect(await statuses()).toEqual([status, status, status]);
+    },
+  );
+
+  test("with tokens and a client port, lets no unlisted machine join", async ({ sandbox }) => {
+    const [a, b, other] = await machinesAt(sandbox, [A, B, OTHER]);
+    writeFileSync(join(sandbox.directory, "token"), SECRET);
+    const flags = "--token-file token --client-port 9000";
+    const first = a.raftLite(`node --id A --peers ${URLS[1]} ${flags}`, { RAFT_NO_AUTH: "1" });
+    b.raftLite(`node --id B --port 8001 --peers ${URLS[0]} --host 0.0.0.0 ${flags}`);
+    await first.line(/RAFT_NO_AUTH is overridden/);
+    expect(first.stdout).toMatch(/^\[Node A\] Started .*token.*RAFT_NO_AUTH is overridden/s);
+    const bearer = ["-H", `authorization: Bearer ${SECRET}`];
+    await until("a write", async () => (await set(other, URLS[0], "SET x=1", ...bearer)).status === 200);
+    for (const url of [URLS[0], URLS[1], `http://${A}:9000`]) {
+      expect((await other.curl(`${url}/v1/kv/x?raw`)).status).toBe(401);
+      expect((await other.curl(`${url}/v1/kv/x?raw`, ...bearer)).text).toBe("1");
+    }
+    for (const url of [URLS[0], URLS[1]]) {
+      expect(await other.curl(`${url}/raft`, "-m", "1", ...UPGRADE)).toMatchObject(PROTECTED);
+      // A channel would carry calls to the peer routes too.
+      const channel = ["-H", "connection: upgrade", "-H", `upgrade: ${CHANNEL_PROTOCOL}`];
+      expect((await other.curl(url + CHANNEL_PATH, "-m", "1", ...channel)).status).toBe(404);
+    }
+    await other.raftLite(`node --id E --join ${URLS[0]} --learner`).line(/is protected.*--secret-file/);
+  });
+
+  test("is open with --host 0.0.0.0, and with --token-file asks for a token and logs no value", async ({
     sandbox,
   }) => {
     const [a, other] = await machinesAt(sandbox, [A, OTHER]);
