@@ -79,6 +79,7 @@ type ListedCode =
   | "last-voter"
   | "not-a-voter"
   | "member-unreachable"
+  | "superseded"
   | "no-majority"
   | "chaos-refused"
   | "storage-full"

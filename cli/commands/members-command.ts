@@ -71,7 +71,7 @@ function removeCommand(): Command {
 function transferCommand(): Command {
   return callingCommand("transfer")
     .description("move leadership to another voter, and wait until it leads")
-    .argument("[id]", "member ID; default: the voter that is most up to date")
+    .argument("[id]", "member ID; default: the most up-to-date voter of normal priority")
     .option("--json", "print JSON")
     .action(async (id: string | undefined, _flags: unknown, command: Command) => {
       if (id === "") throw usageError("the member ID is empty; omit it to let the leader choose");

@@ -15,10 +15,24 @@ type Transfer = NonNullable<LeaderState["transfer"]>;
 /** How long a leader that could not replicate has low election priority. A follower cannot tell when its link is repaired. */
 const avoidsLeadingMs = 600_000;
 
+/** Called at each heartbeat. Under load, any follower may lack the newest commits, so its health is judged by older ones. */
+export function recordCommit(core: Core, leader: LeaderState): void {
+  const { now, commitIndex } = core.state;
+  const past = leader.pastCommit;
+  if (past === undefined || now - past.at >= electionTimeoutMinMs(core))
+    leader.pastCommit = { before: past?.index ?? 0, index: commitIndex, at: now };
+}
+
+/** Starts a transfer to `to`. By default, a voter of low priority is the target only if no normal one is healthy. */
 export function startTransfer(core: Core, to: NodeId | undefined): void {
   const { state } = core;
   if (state.role.type !== "leader" || state.role.transfer) return;
-  const target = pickTarget(core, state.role.progress, to);
+  const { progress, pastCommit } = state.role;
+  const preferred = progress.filter(
+    ({ lowPriority, matchIndex }) => !lowPriority && matchIndex >= (pastCommit?.before ?? 0),
+  );
+  // A stalled leader cannot bring its target up to date, so only the longest log is sure to win.
+  const target = pickTarget(core, state.stalled ? [] : preferred, to) ?? pickTarget(core, progress, to);
   if (!target) return;
   beginTransfer(core, state.role, target.id);
   advanceTransfer(core);

@@ -244,7 +244,7 @@ export type RaftEvent =
   | { readonly type: "wake" }
   /** The `Work.persist` with this number, and all before it, are durable. */
   | { readonly type: "persisted"; readonly number: number }
-  /** Transfers leadership to `to`, or to the voter with the longest log. */
+  /** Transfers leadership to `to`, or to the best voter (transfer.ts). */
   | {
       readonly type: "transfer";
       readonly to?: NodeId;

@@ -100,3 +100,24 @@ test("a target that cannot catch up fails the transfer, and no write", { tags: "
   expect(leader.eventsOf("transfer-started").length).toBeLessThanOrEqual(2);
   expect(await stop()).toEqual([200]);
 });
+
+test("of two rival transfers, one succeeds and the other is superseded", async () => {
+  const { world, nodes, send, get } = await start();
+  const { term } = world.leader.status;
+  const replies = await get(
+    Promise.all(
+      world.followers.map(async (to) => {
+        const url = `${nodes[world.machines.indexOf(to)]}/v1/operator/raft/transfer-leader?id=${to.id}`;
+        const response = await send(new Request(url, { method: "POST" }));
+        return { to, status: response.status, body: await response.json() };
+      }),
+    ),
+  );
+  await world.run(2000);
+  expect(replies.toSorted((a, b) => a.status - b.status)).toMatchObject([
+    SUCCESS,
+    { status: 409, body: { code: "superseded" } },
+  ]);
+  expect(world.leader).toBe(replies.find(({ status }) => status === 200)!.to);
+  expect(world.leader.status.term).toBe(term + 1);
+});

@@ -210,3 +210,32 @@ test("of two equally up-to-date followers, a transfer chooses the one with norma
   node.receive(ack("B", node.view.term, node.view.lastIndex));
   expect(node.step({ type: "transfer" }).trace).toContainEqual({ type: "transfer-started", to: "B" });
 });
+
+describe("a transfer without a target, when A has low priority and the longest log", () => {
+  /** Returns the target after 40 heartbeats under load. `ackOfB` returns what B acknowledges, or null for silence. */
+  function targetIf(ackOfB: (lastIndex: number) => number | null, event = transfer()): unknown {
+    const node = leader();
+    for (let beat = 0; beat < 40; beat++) {
+      node.timeout();
+      node.propose(5);
+      node.persist();
+      const { term, lastIndex } = node.view;
+      node.receive(ack("A", term, lastIndex, { lowPriority: true }));
+      const index = ackOfB(lastIndex);
+      if (index !== null) node.receive(ack("B", term, index));
+    }
+    return node.step(event).trace.find((trace) => trace.type === "transfer-started")?.to;
+  }
+
+  test("chooses a normal voter that is a little behind", () => {
+    expect(targetIf((last) => last - 1)).toBe("B");
+  });
+
+  test("chooses A if the normal voter is far behind, or silent", () => {
+    expect([targetIf(() => 2), targetIf(() => null)]).toEqual(["A", "A"]);
+  });
+
+  test("still chooses A if it is named", () => {
+    expect(targetIf((last) => last, transfer("A"))).toBe("A");
+  });
+});
