@@ -1,8 +1,9 @@
 import { RaftLiteError } from "../../errors.ts";
+import { nodesOf } from "../../raft/configuration.ts";
 import type { Uses } from "../context/node-context.ts";
 import { lackingSpaceText } from "../disk/disk-quota.ts";
 import { contradictionText, lostEntriesText, oldProgramText } from "../observe/log-problem.ts";
-import { withFittingAdvice } from "../peers/identity/auto-join-advice.ts";
+import { unjoinedRestoreText, withFittingAdvice } from "../peers/identity/auto-join-advice.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { ProgramCompatibility } from "./program-compatibility.ts";
 import { noLeaderError } from "./refusals.ts";
@@ -22,6 +23,8 @@ export type Blocker =
   | "program-too-old"
   /** This node's program cannot read the state of its `defineObject` object. */
   | "unfit-program"
+  /** Under auto-join, no node has joined this restored one yet. The listed nodes may each have been restored too. */
+  | "restored-directory"
   /** This node has not received the cluster's data yet. */
   | "no-data";
 
@@ -63,7 +66,7 @@ export const CHECKS = {
    * `diverged`) is not among them, because a majority must confirm these requests anyway. Once accepted, a request is also
    * subject to the list `pending`.
    */
-  request: ["stopping", "quarantined", "unfit-program"],
+  request: ["stopping", "quarantined", "unfit-program", "restored-directory"],
   /**
    * Checked for a new blocking read. The wait itself returns no data, and the reads before and after it have their own
    * checks.
@@ -84,7 +87,15 @@ export const CHECKS = {
    * Checked for a stale read. `stopping` is omitted, because the read does not need the loop. `unfit-program` is omitted,
    * because the program's read handler fails by itself.
    */
-  staleRead: ["not-a-member", "quarantined", "contradicted", "diverged", "program-too-old", "no-data"],
+  staleRead: [
+    "not-a-member",
+    "quarantined",
+    "contradicted",
+    "diverged",
+    "program-too-old",
+    "restored-directory",
+    "no-data",
+  ],
   /**
    * Checked for a stale backup. It must work even on a node that rejects all other requests, because that node may hold the
    * only copy of some writes.
@@ -102,6 +113,7 @@ export const CHECKS = {
     "no-snapshot-space",
     "unfit-program",
     "program-too-old",
+    "restored-directory",
     "discovery",
   ],
   /**
@@ -115,6 +127,7 @@ export const CHECKS = {
     "program-too-old",
     "unfit-program",
     "no-snapshot-space",
+    "restored-directory",
   ],
   /**
    * Further conditions that make a node unhealthy, unless it is quiesced. `not-a-member` and `no-data` need not be
@@ -150,6 +163,7 @@ type ConditionsContext = Uses<
   | "diskQuota"
   | "id"
   | "isOpen"
+  | "log"
   | "maxElectionTimeoutMs"
   | "options"
   | "peerRecords"
@@ -163,23 +177,27 @@ export class NodeConditions {
   readonly #context: ConditionsContext;
   readonly #peers: Peers;
   readonly #compatibility: ProgramCompatibility;
+  /** False once it is certain that `restored-directory` never holds again. */
+  #mayAwaitJoiner: boolean;
 
   constructor(context: ConditionsContext, peers: Peers, compatibility: ProgramCompatibility) {
     this.#context = context;
     this.#peers = peers;
     this.#compatibility = compatibility;
+    this.#mayAwaitJoiner = context.options.start?.type === "auto-join" && context.log.firstIndex > 1;
   }
 
   /** Returns the first condition of the row that holds, or null. */
   firstOf<Name extends Blocker | Symptom>(row: readonly Name[]): NodeCondition<Name> | null {
     const context = this.#context;
     for (const name of row) {
-      // Test these five conditions inline, without calling `#describe`, because they are checked for every write or loop
+      // Test these six conditions inline, without calling `#describe`, because they are checked for every write or loop
       // turn.
       const isRuledOut =
         (name === "stopping" && context.isOpen) ||
         (name === "quarantined" && context.peerRecords.problem === null) ||
         (name === "unfit-program" && this.#compatibility.problem === null) ||
+        (name === "restored-directory" && !this.#mayAwaitJoiner) ||
         (name === "not-a-member" && this.#peers.directory.discovery.outside === null) ||
         (name === "program-too-old" && context.applier.problem === null);
       const text = isRuledOut ? null : this.#describe(name);
@@ -213,7 +231,7 @@ export class NodeConditions {
 
   /** Returns the text of a condition that `firstOf` has not ruled out, or null if the condition does not hold. */
   #describe(name: Blocker | Symptom): string | null {
-    const { id, view, applier, catchUp, diskQuota, raft } = this.#context;
+    const { id, view, applier, catchUp, diskQuota, log, raft } = this.#context;
     const peers = this.#peers;
     switch (name) {
       case "stopping":
@@ -230,6 +248,11 @@ export class NodeConditions {
         return view.contradictedBy && contradictionText(view.contradictedBy);
       case "diverged":
         return peers.divergence.problem;
+      case "restored-directory":
+        this.#mayAwaitJoiner = log.configurations.every(({ configuration }) =>
+          nodesOf(configuration).every(({ storeId }) => storeId === log.storeId),
+        );
+        return this.#mayAwaitJoiner ? unjoinedRestoreText(id) : null;
       case "no-data":
         return catchUp.hasData
           ? null
