@@ -12,6 +12,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { Readable } from "node:stream";
+import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { restoreDirectory } from "../../../cli/backup/restore-directory.ts";
 import { backupCommand } from "../../../cli/commands/backup-command.ts";
@@ -140,6 +141,28 @@ describe("`backup`", () => {
     expect(await from("")).toEqual(said(1, "contains no node data"));
     expect(readdirSync(folder)).toEqual(["file"]);
     expect(filesIn(folder)).toEqual({ file: "earlier" });
+  });
+
+  test.each([
+    ["plain", () => bytes],
+    ["gzipped", () => gzipSync(bytes)],
+  ])(
+    "--force keeps another cluster's %s backup, and replaces one of the same cluster",
+    async (_, content) => {
+      writeFileSync(file, content());
+      expect(await backup(file, "--force", "--data-dir", stopped)).toEqual(said(1, "is a backup of cluster"));
+      expect(readdirSync(folder)).toEqual(["file"]);
+      expect(readFileSync(file).equals(content())).toBe(true);
+      expect((await backup(file, "--force")).code).toBe(0);
+    },
+  );
+
+  test("--force keeps the backup from an unrelated running cluster, but not from a restored one", async () => {
+    expect((await backup(file, "--data-dir", stopped)).code).toBe(0);
+    expect(await backup(file, "--force")).toEqual(said(1, "is a backup of cluster"));
+    const dataDir = join(folder, "data");
+    await restore(whole, dataDir);
+    expect((await backup(file, "--force", "--data-dir", dataDir)).stdout).toContain("2 keys");
   });
 
   test("a stopped node keeps its data", { tags: "long" }, async () => {
