@@ -209,3 +209,13 @@ describe.concurrent("location hints", () => {
     expect(stage.calls).toEqual([]);
   });
 });
+
+it("an empty group names the cluster that its first write creates", async () => {
+  const stage = new Stage();
+  const clusterOf = async (name: string) =>
+    (await stage.ask(`/g/${name}/health`)).headers.get("raft-cluster");
+  const [room, hall] = [await clusterOf("room"), await clusterOf("hall")];
+  await stage.put("x", "1");
+  expect(room).toBe((await stage.status("A")).raft.clusterId);
+  expect([room, null]).not.toContain(hall);
+});
