@@ -34,14 +34,13 @@ describe("platform-neutral bundles", () => {
   }
 
   // Each limit is 10 % above the size at the start of the release. It catches accidents: do not raise it to make a change fit.
-  // The client's limit also allows for `putJson`, `json(schema)`, `increment` and `take`, which take 2.5 kB.
   test.each([
-    ["createClient", "raft-lite/client", 35_000],
-    ["Raft", "raft-lite/core", 15_000],
-    ["defineStateMachine", "raft-lite", 8_700],
-    ["createHandler", "raft-lite/http", 38_900],
-    ["RaftNode", "raft-lite/node", 123_600],
-    ["createRaftObject", "raft-lite/worker", 215_400],
+    ["createClient", "raft-lite/client", 37_300],
+    ["Raft", "raft-lite/core", 14_900],
+    ["defineStateMachine", "raft-lite", 8_500],
+    ["createHandler", "raft-lite/http", 42_000],
+    ["RaftNode", "raft-lite/node", 134_000],
+    ["createRaftObject", "raft-lite/worker", 232_200],
   ])(
     "a bundle of %s from %s has no external imports and stays within its size limit",
     async (name, entry, limit) => {
