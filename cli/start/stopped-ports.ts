@@ -4,9 +4,11 @@ import type { HttpServer } from "../../ec2-node/http/server.ts";
 import { listen } from "../../ec2-node/http/server.ts";
 import { withPage } from "../../ec2-node/http/with-page.ts";
 import { behindPageRules } from "../../shared/http/browser/page-gate.ts";
+import { isProbe } from "../../shared/http/browser/page-rules.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import { errorReply } from "../../shared/http/reply.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
+import { isLoopback } from "../../shared/util/loopback.ts";
 import type { ExecuteChaos } from "../chaos/routes.ts";
 import { answerChaos } from "../chaos/routes.ts";
 import { secretOf } from "../support/arguments/secrets.ts";
@@ -22,7 +24,12 @@ export async function holdPorts(
   execute: ExecuteChaos,
 ): Promise<HttpServer[]> {
   const { host, nodes, pages } = options;
-  const rules = { ...pages, members: () => nodes.map(({ url }) => url) };
+  const rules = {
+    ...pages,
+    members: () => nodes.map(({ url }) => url),
+    passesUnderAnyName: isProbe,
+    acceptsPrivateNames: !options.isProtected && !isLoopback(host),
+  };
   const refuse = (request: HttpRequest, error: unknown) => errorReply(nodeHttpHost, request, error);
   const servers = stopped.map(async ({ id, port }): Promise<HttpServer> => {
     const details = { outcome: "none", nodes: nodes.map((node) => node.id), addresses: rules.members() };

@@ -87,6 +87,18 @@ describe("the Worker's host name", () => {
     expect((await ask("http://raft.lan:8787/A/status", unmarked, "GET")).status).toBe(200);
   });
 
+  it("a token and a read of /health pass under any host name", async () => {
+    const token = "t".repeat(32);
+    const status = async (settings: Settings, path: string, headers = {}) =>
+      (await workerUnder(settings).ask(`http://raft.lan:8787${path}`, { ...unmarked, ...headers }, "GET"))
+        .status;
+    const bearer = { authorization: `Bearer ${token}` };
+    expect(await status({ RAFT_TOKEN: token }, "/A/status", bearer)).toBe(200);
+    expect(await status({}, "/A/status", bearer)).toBe(403);
+    expect([await status({}, "/health"), await status({}, "/A/health")]).toEqual([200, 200]);
+    expect(await status({}, "/v1/kv/health")).toBe(403);
+  });
+
   it("the host name is not checked for clients that are not browsers", async () => {
     const { ask } = workerUnder({});
     for (const headers of [{}, { "accept-language": "*" }, { ...unmarked, "sec-fetch-mode": "cors" }]) {

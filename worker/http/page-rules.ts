@@ -1,5 +1,7 @@
+import { credentialTest } from "../../shared/http/access/auth.ts";
 import { isMarked } from "../../shared/http/browser/browser-request.ts";
 import type { PageRules } from "../../shared/http/browser/page-rules.ts";
+import { isProbe } from "../../shared/http/browser/page-rules.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
 import { RefusalFilter } from "../../shared/node/observe/refusal-filter.ts";
 import type { Config } from "../config/config.ts";
@@ -7,13 +9,16 @@ import type { Config } from "../config/config.ts";
 const VARIABLES = { "allow-origin": "RAFT_ALLOW_ORIGIN", "host-name": "RAFT_HOST_NAME" } as const;
 
 /** Returns the rules that decide which browser requests this Worker accepts, by origin and host name. */
-export function pageRulesOf({ allowOrigins, hostNames, url, nodes }: Config): PageRules {
+export function pageRulesOf(config: Config, probePaths: readonly string[] = []): PageRules {
+  const { allowOrigins, hostNames, url, nodes } = config;
+  const hasCredential = credentialTest(config);
   const known = [url, ...nodes.map((node) => node.url)].filter((address) => address !== null);
   const refusals = new RefusalFilter();
   return {
     allowOrigins,
     hostNames,
     isFromBrowser: (headers) => isMarked(headers) || hasBrowsersName(headers),
+    passesUnderAnyName: (request) => hasCredential(request) || isProbe(request, probePaths),
     members(request) {
       const { protocol, origin } = new URL(request.url);
       // Over HTTPS the request's origin is trusted too, because the TLS certificate proves that the host name belongs to

@@ -77,8 +77,11 @@ function isOwnName(name: string, rules: PageRules, members: () => readonly URL[]
   return rules.hostNames?.includes(name) === true || members().some(({ hostname }) => hostname === name);
 }
 
-/** Whether the request reads one of `paths`. */
-export function isReadOf({ method, url }: HttpRequest, paths: readonly string[]): boolean {
+/** Whether the request reads a health check, whose response is public. */
+export function isProbe(
+  { method, url }: HttpRequest,
+  paths: readonly string[] = ["/health", "/livez"],
+): boolean {
   const path = parsed(url)?.pathname.replace(/\/$/, "");
   return (method === "GET" || method === "HEAD") && path !== undefined && paths.includes(path);
 }

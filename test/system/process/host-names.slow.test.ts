@@ -19,14 +19,14 @@ const PUBLIC = ["raft.example.com", "raft.internal.example.com", "raft.local", "
 const source = (path: string) => JSON.stringify(pathToFileURL(join(CHECKOUT, path)).href);
 
 /** Starts a node in a network of its own, where all the names lead to it. */
-async function start(sandbox: Sandbox, flags: string) {
+async function start(sandbox: Sandbox, flags: string, command = "node --id A") {
   const write = (name: string, text: string) =>
     writeFileSync(join(sandbox.directory, name), text, { mode: 0o600 });
   write("hosts", `127.0.0.1 localhost ${[...PRIVATE, ...PUBLIC].join(" ")}\n`);
   write("token", TOKEN);
   write("secret", SECRET);
   const shell = await privateShell(sandbox);
-  await shell(`npx raft-lite node --id A --port 8000 ${flags}`).line(/Became Leader/);
+  await shell(`RAFT_CHAOS=1 npx raft-lite ${command} --port 8000 ${flags}`).line(/Became Leader/);
   const run = async (script: string): Promise<string> => {
     write("script.sh", script);
     const running = shell("unshare --mount sh -ec 'mount --bind hosts /etc/hosts; . ./script.sh'");
@@ -78,6 +78,16 @@ describe.skipIf(!hasPrivateNetworks || !hasTool("mount", ["--version"]) || !hasT
       const { passing } = await start(sandbox, "--host 0.0.0.0");
       expect(await passing("/status")).toEqual(PRIVATE);
       expect(await passing("/status", TOKEN)).toEqual(PRIVATE);
+    });
+
+    test("the port of a stopped node follows the same rules", async ({ sandbox }) => {
+      const { run, passing } = await start(sandbox, "--host 0.0.0.0", "start --nodes 1");
+      await run("npx raft-lite chaos stop A");
+      await run(
+        "curl -qs --noproxy '*' --retry 60 --retry-delay 1 --retry-connrefused http://localhost:8000/ui",
+      );
+      expect(await passing("/status")).toEqual(PRIVATE);
+      expect(await passing("/health")).toEqual(ALL);
     });
 
     test.for([
