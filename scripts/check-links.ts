@@ -8,7 +8,7 @@ const files = globSync(["**/*", ".ci/*"], { exclude: (path) => NOT_WRITTEN.test(
   .filter((path) => statSync(path).isFile())
   .map((path) => path.replaceAll("\\", "/"))
   // The frozen programs name the files and pages of their own release.
-  .filter((path) => !/^test\/package\/programs-0\.12\/(?!README)/.test(path));
+  .filter((path) => !/^test\/package\/programs-0\.13\/(?!README)/.test(path));
 const checkout = { files, read: (file: string) => readFileSync(file, "utf8") };
 const problems = brokenReferences(checkout);
 for (const problem of problems) console.error(problem);
