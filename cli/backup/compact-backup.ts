@@ -1,96 +1,140 @@
-import { createReadStream, rmSync } from "node:fs";
+import { createReadStream, mkdtempSync, rmSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { openNodeStorage } from "../../ec2-node/disk/storage.ts";
-import { hasCode, messageOf, RaftLiteError } from "../../shared/errors.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { LogTail } from "../../shared/node/log/log-tail.ts";
+import { readCurrentBackup } from "../../shared/node/snapshots/current-backup.ts";
 import type { SnapshotEnd } from "../../shared/node/snapshots/frames.ts";
+import { SnapshotFrameReader } from "../../shared/node/snapshots/frames.ts";
 import { loadBackup } from "../../shared/node/snapshots/restore.ts";
-import { readSnapshot } from "../../shared/node/snapshots/snapshot.ts";
-import { isReserved } from "../../shared/storage/table-names.ts";
-import type { TableMaintenance } from "../../shared/store/key-space/table-maintenance.ts";
+import { kindOf } from "../../shared/node/state-machine/kind.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { defineObject } from "../../shared/programs/objects/define-object.ts";
+import { CLUSTER_VERSION_WITH_CHANGES } from "../../shared/raft/cluster-version.ts";
+import { CONFIGURATION_KIND } from "../../shared/storage/entry-row.ts";
+import { isBuiltIn } from "../../shared/storage/table-names.ts";
+import type { TableRows } from "../../shared/storage/table-rows.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
-import { warn } from "../../shared/text/warn.ts";
-import { hasKeys, inspectBackup, readBackupFile } from "./backup-file.ts";
-import { removeOldValues } from "./old-values.ts";
+import { fieldsOf, parseJson } from "../../shared/util/json.ts";
+import { hasKeys, readBackupFile } from "./backup-file.ts";
 import type { OutputPipe } from "./pipes.ts";
-import { inScratchDirectory } from "./unfinished.ts";
+import { explainLoadError } from "./restore-directory.ts";
+import { removedAfterUse } from "./unfinished.ts";
 import type { BackupSummary, BackupWriteOptions, OpenParts } from "./write-backup.ts";
 import { writeBackup } from "./write-backup.ts";
 
+const NAME = "the backup";
+/** The temporary database never joins a cluster, so any ids will do. */
+const IDS = { id: "backup", storeId: "backup" };
+
 /**
- * Like `writeBackup`, but first removes the deleted and overwritten values of a key-value store, in a temporary directory. If
- * that fails, it writes the plain copy and warns. So `parts` may be called twice.
+ * Like `writeBackup`, but the backup of a key-value store or an object holds only its current state. A running node sends such
+ * a backup. A stopped node's directory and a node of 0.13 give a plain copy, which is loaded into a temporary database and backed
+ * up from there. `open` is called again for each place that lacks room for that.
  */
-export async function writeCompactBackup(
+export function writeCompactBackup(
   file: string | OutputPipe,
-  parts: OpenParts,
+  open: OpenParts,
   options: BackupWriteOptions,
 ): Promise<BackupSummary> {
-  let problem: string | undefined;
-  const plainBecause = (reason: string) => {
-    problem = reason;
-    return parts();
-  };
-
-  async function* compactParts(directory: string): AsyncGenerator<Uint8Array, void> {
-    const saved = join(directory, "backup");
-    const reason = await saveCompacted(parts, saved, join(directory, "data"));
-    yield* reason === null ? createReadStream(saved) : plainBecause(reason);
-  }
-
-  const summary = await inScratchDirectory((directory) =>
-    writeBackup(file, () => compactParts(directory), options),
-  ).catch((error: unknown) => {
-    if (!hasCode(error, "output-not-written")) throw error;
-    return writeBackup(file, () => plainBecause(error.message), options);
-  });
-  if (problem !== undefined && summary.keys !== null)
-    warn(`the backup is a plain copy, which may hold deleted and overwritten values: ${problem}`);
-  return summary;
+  const places = typeof file === "string" ? [tmpdir(), dirname(file)] : [tmpdir()];
+  return writeBackup(file, () => compactParts(open, places), options);
 }
 
-/** Saves the backup as `file`. Returns null, or why it could not be compacted. Rejects if the backup itself cannot be read. */
-async function saveCompacted(parts: OpenParts, file: string, database: string): Promise<string | null> {
-  let isRead = false;
-  try {
-    await writeFile(file, parts(), { mode: 0o600 });
-    const { end } = await inspectBackup("the backup", () => createReadStream(file));
-    isRead = true;
-    if (hasKeys(end)) await compact(file, end, database);
-    return null;
-  } catch (error) {
-    rmSync(file, { force: true });
-    const { code, syscall } = error as NodeJS.ErrnoException;
-    if (syscall !== undefined || (isRead && code === "storage-full"))
-      return `cannot write temporary files in ${tmpdir()} (${code}); set TMPDIR to another directory`;
-    if (isRead) return messageOf(error);
-    throw error;
-  } finally {
-    rmSync(database, { recursive: true, force: true });
+async function* compactParts(open: OpenParts, places: readonly string[]): AsyncGenerator<Uint8Array, void> {
+  const failures: string[] = [];
+  for (const place of places) {
+    await using source = (async function* () {
+      yield* open();
+    })();
+    const { isCurrent, parts } = await peek(source);
+    if (isCurrent) return yield* parts;
+    try {
+      return yield* secondPass(parts, place);
+    } catch (error) {
+      const { code, syscall } = error as NodeJS.ErrnoException;
+      if (syscall === undefined && code !== "storage-full") throw explainLoadError(error, NAME);
+      failures.push(`${place} (${code})`);
+    }
   }
+  if ((await examine(open)).machine === null) return yield* open();
+  const message =
+    `cannot remove the deleted values from the backup: cannot write temporary files in ${failures.join(" or ")}; ` +
+    "set TMPDIR to a directory with room for three times the node's data";
+  throw new RaftLiteError("backup-not-written", message);
 }
 
-/** Replaces a backup file by its compacted form. */
-async function compact(file: string, { clusterId, tables }: SnapshotEnd, directory: string): Promise<void> {
-  const storage = openNodeStorage(directory);
+/** Reads a backup's head. The returned parts begin with it again. */
+async function peek(
+  source: AsyncGenerator<Uint8Array, void>,
+): Promise<{ isCurrent: boolean; parts: AsyncIterable<Uint8Array> }> {
+  const taken: Uint8Array[] = [];
+  const reader = new SnapshotFrameReader();
+  async function* parts() {
+    yield* taken;
+    yield* source;
+  }
+  for (let next = await source.next(); !next.done; next = await source.next()) {
+    taken.push(next.value);
+    try {
+      for (const frame of reader.read(next.value))
+        return { isCurrent: frame.kind === "head" && frame.head.isCurrent === true, parts: parts() };
+    } catch {
+      // The next reader reports the damage.
+      break;
+    }
+  }
+  return { isCurrent: false, parts: parts() };
+}
+
+async function* secondPass(
+  parts: AsyncIterable<Uint8Array>,
+  place: string,
+): AsyncGenerator<Uint8Array, void> {
+  const directory = mkdtempSync(join(place, "raft-lite-"));
+  using _ = removedAfterUse(() => rmSync(directory, { recursive: true, force: true }));
+  const plain = join(directory, "backup");
+  await writeFile(plain, parts, { mode: 0o600 });
+  const { machine, clusterId } = await examine(() => createReadStream(plain));
+  if (machine === null) return yield* createReadStream(plain);
+  const storage = openNodeStorage(join(directory, "data"));
   try {
-    const store = new KeyValueStore();
-    const { log, applier } = await loadBackup(storage, readBackupFile(file), store, {
-      id: "backup",
-      storeId: "backup",
-      clusterId,
-    });
-    // The stored results of calls may quote old values. A restore would drop them too.
-    storage.transactionSync(() => applier.dedup.beginNewCluster(0));
-    await removeOldValues(storage, log, store.reclaimer as TableMaintenance);
-    const copy = applier.copyState()!;
-    const own = tables.find((table) => !isReserved(table) && !copy.tables.includes(table));
-    if (own !== undefined)
-      throw new RaftLiteError("unknown-tables", `it has the application-defined table ${own}`);
-    await writeFile(file, readSnapshot({ storage, log, copy }, 0));
+    const { log, applier } = await loadBackup(storage, readBackupFile(plain), machine, { ...IDS, clusterId });
+    const kind = kindOf(machine);
+    if (kind.type === "custom" || !kind.canCopyCurrent()) return yield* createReadStream(plain);
+    rmSync(plain);
+    for (const part of readCurrentBackup({ storage, log, tail: new LogTail(log), applier, kind }))
+      if (part.length > 0) yield part;
   } finally {
     // The database is deleted next, so a failure to close it loses nothing.
     await storage.close().catch(() => undefined);
   }
+}
+
+/** Verifies a plain backup. `machine` can load it, and is null if only the user's program can. */
+async function examine(open: OpenParts): Promise<{ machine: StateMachine | null; clusterId: string }> {
+  let isObject = false;
+  let end: SnapshotEnd | undefined;
+  for await (const frame of readBackupFile(NAME, open)) {
+    if (frame.kind === "rows") isObject ||= beginsObject(frame.rows);
+    else if (frame.kind === "end") end = frame.end;
+  }
+  const { clusterId, tables } = end!;
+  if (hasKeys(end!) && tables.every(isBuiltIn)) return { machine: new KeyValueStore(), clusterId };
+  // An object's log holds changes, and applying them runs none of the user's code.
+  const machine = isObject ? defineObject({ initial: () => ({}), commands: {} }).create() : null;
+  return { machine, clusterId };
+}
+
+/** Whether the rows include a configuration with the cluster version that only objects have. */
+function beginsObject({ table, columns, rows, isTagged }: TableRows): boolean {
+  if (table !== "entries" || isTagged) return false;
+  const [kind, body] = [columns.indexOf("kind"), columns.indexOf("body")];
+  return rows.some(
+    (row) =>
+      row[kind] === CONFIGURATION_KIND &&
+      fieldsOf(parseJson(row[body] as Uint8Array)).level === CLUSTER_VERSION_WITH_CHANGES,
+  );
 }

@@ -48,6 +48,12 @@ export function withDataDirectory<Result>(directory: string, work: () => Promise
 }
 
 async function thenRemove<Result>(work: () => Promise<Result>, remove: () => void): Promise<Result> {
+  using _ = removedAfterUse(remove);
+  return await work();
+}
+
+/** Calls `remove` when the result is disposed, or when the process exits. */
+export function removedAfterUse(remove: () => void): Disposable {
   const tryToRemove = () => {
     try {
       remove();
@@ -59,10 +65,10 @@ async function thenRemove<Result>(work: () => Promise<Result>, remove: () => voi
   // Prepend the listener, so that the innermost cleanup runs first at exit: a directory can be removed only after its
   // temporary files.
   process.prependOnceListener("exit", tryToRemove);
-  try {
-    return await work();
-  } finally {
-    tryToRemove();
-    process.off("exit", tryToRemove);
-  }
+  return {
+    [Symbol.dispose]() {
+      tryToRemove();
+      process.off("exit", tryToRemove);
+    },
+  };
 }

@@ -41,7 +41,7 @@ spec:
                 - { name: tmp, mountPath: /tmp }
                 - { name: credentials, mountPath: /etc/raft-lite, readOnly: true }
           volumes:
-            # Deleted values are removed from the backup here.
+            # Deleted values are removed here from the backup of a node of 0.13.
             - name: tmp
               emptyDir: {}
             - name: backups

@@ -78,11 +78,13 @@ describe("what a program's callers see", { tags: "long" }, () => {
       expect(await reply.json()).toMatchObject({ detail: HIDDEN });
     }
     expect(lines.filter((line) => line.includes("private"))).toHaveLength(4);
-    for (const path of ["/status", "/v1/backup"]) {
-      const text = await (await fetch(node.url + path)).text();
-      expect(text).toContain("refuse");
-      expect(text).not.toContain("hunter2");
-    }
+    const [status, backup] = await Promise.all(
+      ["/status", "/v1/backup"].map(async (path) => (await fetch(node.url + path)).text()),
+    );
+    expect(status).toContain("refuse");
+    expect(status).not.toContain("hunter2");
+    expect(backup).toContain("raft_state");
+    expect(backup).not.toContain("hunter2");
     expect(lines.join()).not.toContain("hunter2");
   });
 

@@ -4,9 +4,13 @@ import type { Backup } from "../api.ts";
 import type { Uses } from "../context/node-context.ts";
 import { unavailableError } from "../requests/refusals.ts";
 import { endsOnlyCopy } from "../state-machine/table-copies.ts";
+import type { CurrentSource } from "./current-backup.ts";
+import { readBackupWithTail, readCurrentBackup } from "./current-backup.ts";
 import { readSnapshot } from "./snapshot.ts";
 
-type BackupsContext = Uses<"applier" | "fail" | "id" | "isOpen" | "log" | "options" | "schedule">;
+type BackupsContext = Uses<
+  "applier" | "fail" | "id" | "isOpen" | "kind" | "log" | "options" | "schedule" | "tail"
+>;
 
 /** A requested backup that waits until the entries up to `index` are in storage. */
 interface PendingBackup {
@@ -39,9 +43,23 @@ export class Backups {
     return !applier.isFlushHeld && this.#waiting.some(({ index }) => index > log.applied);
   }
 
+  /** Whether a backup with the unapplied entries would have to apply them itself, which fails if the cluster goes on. */
+  get needsReplay(): boolean {
+    const { log, applier } = this.#context;
+    return log.lastIndex > applier.applied && this.#currentSource() !== null;
+  }
+
+  /** Returns null unless the state machine's backups hold only its current state. */
+  #currentSource(): CurrentSource | null {
+    const { options, log, tail, applier, kind } = this.#context;
+    if (kind.type === "custom" || !kind.canCopyCurrent()) return null;
+    return { storage: options.storage, log, tail, applier, kind };
+  }
+
   /** Begins a copy of everything that is applied at the call. Rejects with `no-copy` 501 and `stopping` 503. */
-  begin(): Promise<Backup> {
-    return new Promise((resolve, reject) => {
+  async begin(): Promise<Backup> {
+    if (this.#currentSource() !== null) return this.open(false);
+    return await new Promise((resolve, reject) => {
       const { applied: index, appliedTerm: term } = this.#context.applier;
       this.#waiting.push({ index, term, resolve, reject });
       this.#context.schedule();
@@ -72,12 +90,10 @@ export class Backups {
 
   /** Opens a backup. `withTail` includes unapplied entries, which may not be committed. `atLeast`: see `SnapshotSource`. */
   open(withTail: boolean, atLeast: LogIndex = 0): Backup {
-    const { options, log, applier, id, isOpen } = this.#context;
+    const { log, id, isOpen } = this.#context;
     if (!isOpen) throw unavailableError("stopping", id, "none");
     if (log.lastIndex === 0) throw notStartedError();
-    const copy = applier.copyState();
-    if (copy === null) throw noCopyError();
-    const frames = readSnapshot({ storage: options.storage, log, copy, withTail, atLeast }, 0);
+    const frames = this.#framesOf(withTail, atLeast);
     // Read the first frame now, to start the generator. Its `finally` block releases the state machine's copy. If the backup
     // were closed before the generator had started, that block would never run.
     let first = frames.next().value as Uint8Array | null;
@@ -90,7 +106,7 @@ export class Backups {
       },
       end: () => {
         this.#open.delete(backup);
-        frames.return(0);
+        frames.return(undefined);
         this.#context.schedule();
       },
     };
@@ -98,7 +114,17 @@ export class Backups {
     return backup;
   }
 
-  #next(frames: Generator<Uint8Array, LogIndex>): Uint8Array | null {
+  #framesOf(withTail: boolean, atLeast: LogIndex): Generator<Uint8Array, unknown> {
+    const { options, log, applier } = this.#context;
+    const source = this.#currentSource();
+    if (source !== null)
+      return withTail && this.needsReplay ? readBackupWithTail(source) : readCurrentBackup(source);
+    const copy = applier.copyState();
+    if (copy === null) throw noCopyError();
+    return readSnapshot({ storage: options.storage, log, copy, withTail, atLeast }, 0);
+  }
+
+  #next(frames: Generator<Uint8Array, unknown>): Uint8Array | null {
     try {
       const { done, value } = frames.next();
       return done ? null : value;

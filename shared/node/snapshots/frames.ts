@@ -27,6 +27,8 @@ export interface SnapshotHead {
   readonly after: LogIndex;
   /** The approximate disk space of the whole snapshot. Earlier releases do not send it. */
   readonly bytes?: number;
+  /** True for a backup that holds only the current state (current-backup.ts). Earlier releases ignore it. */
+  readonly isCurrent?: boolean;
 }
 
 /** The last frame of a snapshot, with the facts that are known only at its end. */
@@ -165,6 +167,7 @@ function readHead(fields: MessageFields): SnapshotHead {
     applied: fields.count("applied"),
     after: fields.count("after"),
     ...(fields.has("bytes") && { bytes: fields.count("bytes") }),
+    ...(fields.has("isCurrent") && { isCurrent: fields.boolean("isCurrent") }),
   };
 }
 

@@ -1,4 +1,5 @@
 import type { LogIndex } from "../../raft/types.ts";
+import type { EntryRow } from "../../storage/entry-row.ts";
 import { ENTRY_COLUMNS } from "../../storage/entry-row.ts";
 import { rowsAfter } from "../../storage/log-pages.ts";
 import type { LogStore } from "../../storage/log-store.ts";
@@ -24,9 +25,9 @@ export interface SnapshotSource {
   readonly fingerprintAt?: (index: LogIndex) => Fingerprint | undefined;
 }
 
-const ENTRIES = { table: "entries", columns: ENTRY_COLUMNS.split(", ") };
+export const ENTRIES = { table: "entries", columns: ENTRY_COLUMNS.split(", ") };
 /** The maximum total size of the log entries that are read from storage for one frame. */
-const TOGETHER_BYTES = 256 << 10;
+export const TOGETHER_BYTES = 256 << 10;
 
 /**
  * Reads a snapshot frame by frame (frames.ts), while the node keeps running. A snapshot is a copy of the node's tables
@@ -74,6 +75,12 @@ export function* readSnapshot(
 }
 
 function* entryRows(sql: SqlStorage, after: LogIndex, upTo: LogIndex): Generator<TableRows, void> {
+  for (const page of entryPages(sql, after, upTo))
+    yield { ...ENTRIES, rows: page.map((row) => ENTRIES.columns.map((column) => row[column]!)) };
+}
+
+/** Yields the stored entries of a range, as many at once as fit into a frame. No page is empty. */
+export function* entryPages(sql: SqlStorage, after: LogIndex, upTo: LogIndex): Generator<EntryRow[], void> {
   // `rowsAfter` measures hundreds of entries, even if only a few fit. So it gets a range of twice the last page's indexes.
   for (let last = after, span = upTo - after; last < upTo;) {
     const end = Math.min(upTo, last + span);
@@ -81,7 +88,6 @@ function* entryRows(sql: SqlStorage, after: LogIndex, upTo: LogIndex): Generator
     const next = found.at(-1)?.idx ?? end;
     span = 2 * (next - last);
     last = next;
-    if (found.length > 0)
-      yield { ...ENTRIES, rows: found.map((row) => ENTRIES.columns.map((column) => row[column]!)) };
+    if (found.length > 0) yield found;
   }
 }

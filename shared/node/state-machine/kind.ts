@@ -1,7 +1,11 @@
 import { AUTOMATIC_CLUSTER_VERSION } from "../../raft/cluster-version.ts";
+import type { LogIndex } from "../../raft/types.ts";
 import type { Admission, CommandBytes } from "../../storage/admission.ts";
 import type { Expiries } from "../../storage/expiries.ts";
+import type { TableRows } from "../../storage/table-rows.ts";
+import type { BodyParts } from "../../storage/trimmed-entry.ts";
 import type { CommandRunner } from "./command-runner.ts";
+import type { StateMachine } from "./state-machine.ts";
 
 /**
  * The key under which a built-in state machine declares its `MachineKind`. It is a symbol, because a user's class may have a
@@ -23,8 +27,28 @@ interface AnyKind {
   readonly hasFailedOnFrozen: boolean;
 }
 
+/** A state at one moment, without anything that was deleted or overwritten. Entries may be applied while it is read. */
+export interface CurrentState {
+  readonly tables: readonly string[];
+  /** A page may be empty. */
+  readonly rows: Iterable<TableRows>;
+  /** Returns the parts of log entries up to `index` that the state refers to, each only once. Call it after reading `rows`. */
+  valuesUpTo(index: LogIndex): ReadonlyMap<LogIndex, BodyParts>;
+  end(): void;
+}
+
+/** A state machine whose backups hold only its current state (snapshots/current-backup.ts). */
+interface BuiltInKind<Copy> extends AnyKind {
+  /** False if the data includes another state machine's, which only a plain copy preserves. */
+  canCopyCurrent(): boolean;
+  /** Copies the applied state. Throws `no-copy`. */
+  copyCurrent(): Copy;
+  /** Returns a new state machine that applies entries like this one. */
+  fork(): StateMachine;
+}
+
 /** `KeyValueStore`, or a subclass of it. */
-export interface StoreKind extends AnyKind {
+export interface StoreKind extends BuiltInKind<CurrentState> {
   readonly type: "store";
   readonly expiries: Expiries;
   readonly admission: Admission;
@@ -36,8 +60,8 @@ export interface StoreKind extends AnyKind {
   hasFewKeys(command: CommandBytes, maxOperations: number): boolean;
 }
 
-/** An object of `defineObject`. */
-export interface ObjectKind extends AnyKind, CommandRunner {
+/** An object of `defineObject`. Its copy is a snapshot, or null if it has no state yet. */
+export interface ObjectKind extends BuiltInKind<Iterable<Uint8Array> | null>, CommandRunner {
   readonly type: "object";
 }
 

@@ -3,7 +3,6 @@ import { DeletionSweep } from "../compaction/deletion-sweep.ts";
 import type { FreedBytes } from "../compaction/freed-bytes.ts";
 import { findNeededEntries } from "../compaction/needed-entries.ts";
 import type { TombstoneGc } from "../compaction/tombstone-gc.ts";
-import { valueEntry } from "../keys/key-extra.ts";
 import type { OpenScans } from "../lists/open-scans.ts";
 import type { ExpiryIndex } from "../memory/expiry-index.ts";
 import type { KeyCache, KeySpaceLimits } from "../memory/key-cache.ts";
@@ -136,12 +135,6 @@ export class TableMaintenance {
     this.#wantsSpace = false;
     const trimming = trimsUpTo === 0 ? null : { upTo: trimsUpTo, minBytes, liveShare };
     return findNeededEntries(this.#tables, this.#cache, this.#scans, this.#lastChange(), trimming);
-  }
-
-  /** Yields where in the log the value of each key is, page by page. Complete only after `release`. */
-  *valueLocations(): Generator<(readonly [entry: number, offset: number, length: number])[], void> {
-    for (const rows of this.#tables.presentRows())
-      yield rows.map((row) => [valueEntry(row), row.valueOffset, row.valueLength]);
   }
 
   /**

@@ -84,7 +84,7 @@ export class LockTable {
 
   /** Writes a row, and returns its checksum. */
   #put(name: string, value: string): number {
-    const row: LockRow = [name, value, rowChecksum(name, value)];
+    const row = rowOf(name, value);
     this.#sql.exec(PUT, ...row);
     this.#written.set(name, row);
     return row[2];
@@ -92,10 +92,25 @@ export class LockTable {
 
   /** The rows as of the last flush. */
   copy(): TableRows[] {
-    const { table, columns, together } = LOCKS;
-    const all = [...this.#written.values()];
-    return Array.from({ length: Math.ceil(all.length / together) }, (_, page) => {
-      return { table, columns, rows: all.slice(page * together, (page + 1) * together) };
-    });
+    return pagesOf([...this.#written.values()]);
   }
+
+  /** The rows as a flush would leave them now. */
+  copyCurrent(): TableRows[] {
+    const rows = [...this.#written.values()].filter(([name]) => name !== SUM && !this.#changed.has(name));
+    for (const [name, value] of this.#changed) if (value !== null) rows.push(rowOf(name, value));
+    const sum = rows.reduce((before, [, , checksum]) => before + checksum, 0);
+    return pagesOf([...rows, rowOf(SUM, String(sum))]);
+  }
+}
+
+function rowOf(name: string, value: string): LockRow {
+  return [name, value, rowChecksum(name, value)];
+}
+
+function pagesOf(all: readonly LockRow[]): TableRows[] {
+  const { table, columns, together } = LOCKS;
+  return Array.from({ length: Math.ceil(all.length / together) }, (_, page) => {
+    return { table, columns, rows: all.slice(page * together, (page + 1) * together) };
+  });
 }

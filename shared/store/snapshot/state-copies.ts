@@ -5,6 +5,7 @@ import { readTable } from "../../storage/table-rows.ts";
 import type { TombstoneGc } from "../compaction/tombstone-gc.ts";
 import type { KeyCache } from "../memory/key-cache.ts";
 import type { ChangeLog } from "../tables/change-log.ts";
+import type { Written } from "../tables/keys-written.ts";
 import { writtenChecksum } from "../tables/keys-written.ts";
 import type { RangeTombstones } from "../tables/range-tombstones.ts";
 
@@ -29,7 +30,7 @@ export const DELETIONS = {
   first: 0,
   together: 1,
 };
-const WRITTEN = { table: "keys_written", columns: ["id", "segment", "checksum", "forgotten"] };
+export const WRITTEN = { table: "keys_written", columns: ["id", "segment", "checksum", "forgotten"] };
 
 /**
  * Copies of the store's tables, for snapshots sent to other nodes.
@@ -86,7 +87,10 @@ export class StateCopies {
     // The newest change log segment is always included, so that the receiver knows the last segment id.
     yield* readTable(this.#sql, SEGMENTS, Math.min(segment, lastSegment - 1), lastSegment);
     yield* readTable(this.#sql, DELETIONS, 0, lastDeletion);
-    const forgotten = this.#tombstoneGc.upTo;
-    yield { ...WRITTEN, rows: [[1, segment, writtenChecksum({ segment, forgotten }), forgotten]] };
+    yield writtenRows({ segment, forgotten: this.#tombstoneGc.upTo });
   }
+}
+
+export function writtenRows(written: Written): TableRows {
+  return { ...WRITTEN, rows: [[1, written.segment, writtenChecksum(written), written.forgotten]] };
 }

@@ -1,6 +1,6 @@
 import { crc32c } from "../../storage/crc32c.ts";
 import { damaged, readable, rowChecksum } from "../../storage/entry-row.ts";
-import type { SqlStorage } from "../../storage/port.ts";
+import type { SqlBinding, SqlStorage } from "../../storage/port.ts";
 import type { KeyChange } from "../keys/key-state.ts";
 import type { KeyPlace } from "../keys/keys.ts";
 import type { Segment } from "./change-segment.ts";
@@ -50,9 +50,8 @@ export class ChangeLog {
 
   /** Replaces all segments by an empty one that ends at `revision`, in the caller's transaction. Returns its id. */
   static erase(sql: SqlStorage, revision: number): number {
-    const bytes = new Uint8Array(0);
     sql.exec("DELETE FROM change_segments");
-    sql.exec(INSERT, 1, revision, revision, checksumOf(1, revision, revision, bytes), bytes);
+    sql.exec(INSERT, ...emptySegment(revision));
     return 1;
   }
 
@@ -141,6 +140,12 @@ export class ChangeLog {
     const problem = `checksum mismatch: computed ${actual}, stored ${checksum}`;
     throw damaged("change_segments", `id=${id}`, problem);
   }
+}
+
+/** The row of a first segment that has no changes, and ends at `revision`. */
+export function emptySegment(revision: number): SqlBinding[] {
+  const bytes = new Uint8Array(0);
+  return [1, revision, revision, checksumOf(1, revision, revision, bytes), bytes];
 }
 
 type SegmentRow = { first_revision: number; last_revision: number; checksum: number; changes: ArrayBuffer };

@@ -1,14 +1,24 @@
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import {
+  appendFileSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { writeCompactBackup } from "../../../cli/backup/compact-backup.ts";
 import { fetchBackup } from "../../../cli/backup/fetch-backup.ts";
+import type { OutputPipe } from "../../../cli/backup/pipes.ts";
 import { restoreDirectory } from "../../../cli/backup/restore-directory.ts";
 import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { createClient } from "../../../exports/client.ts";
+import { defineStateMachine } from "../../../exports/main.ts";
 
 describe("a backup of the store", { tags: "long" }, () => {
   const options = { replace: false };
@@ -40,13 +50,20 @@ describe("a backup of the store", { tags: "long" }, () => {
     ).ID;
     rows = await rowsAt(node.url);
   });
-  afterEach(() => {
-    vi.unstubAllEnvs();
-    vi.restoreAllMocks();
-  });
+  afterEach(() => void vi.unstubAllEnvs());
   afterAll(async () => {
     await node.stop();
     rmSync(root, { recursive: true });
+  });
+
+  function withoutTemporarySpace(): void {
+    for (const name of ["TMPDIR", "TEMP"]) vi.stubEnv(name, join(root, "missing"));
+  }
+
+  const pipeTo = (name: string): OutputPipe => ({
+    name,
+    write: async (part) => appendFileSync(join(root, name), part),
+    finish: async () => undefined,
   });
 
   async function restoredText(name: string): Promise<string> {
@@ -79,18 +96,46 @@ describe("a backup of the store", { tags: "long" }, () => {
     expect(floors.all()).toEqual([{ origin_floor: 0 }]);
   });
 
-  test("is a plain copy, with a warning, if there is no temporary space", async () => {
-    for (const name of ["TMPDIR", "TEMP"]) vi.stubEnv(name, join(root, "missing"));
+  test("needs no temporary space", async () => {
+    withoutTemporarySpace();
+    await writeCompactBackup(pipeTo("piped"), () => fetchBackup(node.url, null), options);
+    expect((await restoredText("piped")).match(/OLD-\w+/g)).toBeNull();
+  });
 
-    const warned = vi.spyOn(console, "warn").mockReturnValue();
-    await writeCompactBackup(join(root, "plain"), () => fetchBackup(node.url, null), options);
-    expect(warned.mock.calls.join()).toMatch(/plain copy.*TMPDIR/);
-    expect((await restoredText("plain")).includes("OLD-deleted")).toBe(true);
+  test("from GET /v1/backup holds no old value", async () => {
+    writeFileSync(join(root, "fetched"), await (await fetch(`${node.url}/v1/backup`)).bytes());
+    expect((await restoredText("fetched")).match(/OLD-\w+/g)).toBeNull();
   });
 
   test("of a stopped node holds no old value either", async () => {
     await node.stop();
     await backUpDirectory(join(root, "stopped"), join(root, "A"), options);
     expect((await restoredText("stopped")).match(/OLD-\w+/g)).toBeNull();
+  });
+
+  test("of a stopped node is prepared beside its file, if there is no temporary space", async () => {
+    await node.stop();
+    withoutTemporarySpace();
+    await backUpDirectory(join(root, "beside"), join(root, "A"), options);
+    expect((await restoredText("beside")).match(/OLD-\w+/g)).toBeNull();
+    expect(readdirSync(root).filter((name) => name.startsWith("raft-lite-"))).toEqual([]);
+  });
+
+  test("of a stopped node fails, and writes nothing, if it cannot be prepared anywhere", async () => {
+    await node.stop();
+    withoutTemporarySpace();
+    await expect(backUpDirectory(pipeTo("failed"), join(root, "A"), options)).rejects.toMatchObject({
+      code: "backup-not-written",
+      message: expect.stringMatching(/deleted values.*set TMPDIR/),
+    });
+    expect(existsSync(join(root, "failed"))).toBe(false);
+  });
+
+  test("of another state machine succeeds without temporary space", async () => {
+    const stateMachine = defineStateMachine({ initial: () => ({}), commands: { note() {} } }).create();
+    await using other = await startNode({ id: "A", port: 0, dataDir: join(root, "other"), stateMachine });
+    withoutTemporarySpace();
+    const summary = await writeCompactBackup(pipeTo("plain"), () => fetchBackup(other.url, null), options);
+    expect(summary).toMatchObject({ keys: null, bytes: readFileSync(join(root, "plain")).length });
   });
 });

@@ -51,6 +51,19 @@ describe.each(FACES)("GET /v1/backup over %s", (_name, open) => {
   });
 });
 
+test("other events run while a backup works without producing bytes", async () => {
+  let steps = 0;
+  const backup: Backup = {
+    next: () => (++steps < 50 ? new Uint8Array(0) : steps === 50 ? Uint8Array.of(7) : null),
+    end() {},
+  };
+  const node = Object.assign(fakeNode(), { backup: async () => backup });
+  const response = await createHandler(node, EMPTY_STORE)(new Request("http://node.test/v1/backup"));
+  const stepsAtTimer = new Promise((resolve) => setTimeout(() => resolve(steps), 0));
+  expect(await response.bytes()).toEqual(Uint8Array.of(7));
+  expect(await stepsAtTimer).toBeLessThan(50);
+});
+
 test("a backup is produced as the client reads it, and is aborted if the client reads nothing for 30 s", async () => {
   vi.useFakeTimers();
   try {
