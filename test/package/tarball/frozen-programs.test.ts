@@ -25,7 +25,14 @@ interface UpgradeStep {
 }
 
 /** The edits that these programs need. */
-const BREAKS: readonly UpgradeStep[] = [];
+const BREAKS: readonly UpgradeStep[] = [
+  {
+    changelog: "`true` from a Worker's `authorize` opens only methods",
+    file: "examples/seats/src/shows.ts",
+    from: "if (isAdmin(request)) return true;",
+    to: 'if (isAdmin(request)) return "all";',
+  },
+];
 
 /** What the programs import besides Raft Lite and its dependencies. */
 const TOOLS = ["zod", "vitest", "@types/node", "@cloudflare/vitest-plugin", "@cloudflare/workers-types"];
