@@ -42,7 +42,20 @@ export class MalformedRequests {
       // blocking read stops waiting.
       if (socket.readableEnded) socket.end();
     } else if (!socket.writable || error.code === "ECONNRESET") socket.destroy();
-    else socket.end(replyTo(error));
+    else {
+      socket.end(replyTo(error));
+      // node:http goes on parsing after a timeout, and would execute the refused request if the rest of it arrived.
+      if (error.code === "ERR_HTTP_REQUEST_TIMEOUT") socket.destroy();
+    }
+  }
+
+  /** Closes a connection that node:http has given up after a CONNECT. It would not tell the earlier requests that it has closed. */
+  abandon(socket: Duplex): void {
+    socket.destroy();
+    for (const { req, res } of [...(this.#unanswered.get(socket) ?? [])]) {
+      req.destroy();
+      res.destroy();
+    }
   }
 }
 
