@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { persistenceOf } from "../../../shared/node/state-machine/persistence-kinds.ts";
 import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
 import { defineObject } from "../../../shared/programs/objects/define-object.ts";
 import type { LogEntry } from "../../../shared/storage/entry.ts";
@@ -47,6 +48,13 @@ async function deploy(world: World, machine: Machine, program: Machine["program"
   machine.program = program;
   await machine.start();
   await world.run(3000);
+}
+
+/** Adds the tables of `other` to the machine's storage. Without them, a node of that kind would not even start. */
+async function openAsEarlierRelease(world: World, { storage }: Machine, other: StateMachine): Promise<void> {
+  persistenceOf(other, storage, { fail() {}, cannotStore() {} });
+  other.open(storage, 0);
+  await world.answer(new Waiting(storage.sync()));
 }
 
 async function started(world: World): Promise<World> {
@@ -325,6 +333,7 @@ test("a store serves neither an object's data nor its backup, and is refused by 
   await world.run(1000);
   const backup = partsOf(await begin(world, world.leader));
   const store = world.followers[0]!;
+  await openAsEarlierRelease(world, store, new KeyValueStore());
   await deploy(world, store, null);
   await expect(world.answer(put(store, "code", { inMs: HOUR }))).rejects.toThrow(/converted by defineObject/);
   expect(world.leader.eventsOf("refused").at(-1)).toMatchObject({ code: "protocol-version" });
@@ -342,6 +351,7 @@ test.each([
     await world.answer(put(world.leader, "code", { inMs: HOUR }));
     await world.run(5000);
     const other = world.followers[0]!;
+    if (program !== wrapper) await openAsEarlierRelease(world, other, program());
     await deploy(world, other, program);
     await expect(world.answer(other.read())).rejects.toThrow(/keys that expire/);
     expect(world.leader.eventsOf("refused").at(-1)?.message).toContain(
