@@ -57,6 +57,7 @@ const ODD_REQUESTS = [
   "GET http://[/raft HTTP/1.1\r\nhost: n\r\nconnection: upgrade\r\nupgrade: h2c\r\n\r\n",
   "GET /v1/kv/known/0?stream HTTP/1.1\r\nhost: n\r\n\r\n",
   "GET /v1/backup HTTP/1.0\r\n\r\n",
+  "GET /v1/backup HTTP/1.1\r\nhost: n\r\ncontent-length: 999999\r\n\r\n",
   "PUT /v1/kv/odd HTTP/1.1\r\nhost: n\r\ntransfer-encoding: chunked\r\n\r\nzz\r\n",
 ];
 
@@ -94,6 +95,7 @@ export function planOf(random: Random, name: string, token: string, index: numbe
     const number = random.int(0, KNOWN_KEYS - 1);
     return { text: head(`GET /v1/kv/known/${number}?raw${query}`), body: knownValue(number) };
   };
+  const blockingRead = (): Sent => read(`&index=${index}&wait=30ms`);
   const upgrade = (): Sent => {
     const [path, protocol] = random.pick(UPGRADES);
     const headers = ["connection: upgrade", `upgrade: ${protocol}`];
@@ -108,12 +110,14 @@ export function planOf(random: Random, name: string, token: string, index: numbe
       () => put(),
       () => put(),
       () => read(""),
-      () => read(`&index=${index}&wait=30ms`),
+      blockingRead,
       () => ({ text: head("HEAD /status"), isHead: true }),
       upgrade,
       upgrade,
     ])();
-  const requests = Array.from({ length: random.pick([0, 1, 1, 2, 3, 6]) }, request);
+  // More reads than a connection may have in progress, so that what follows them has to wait.
+  const backlog = Array.from({ length: random.chance(0.1) ? 70 : 0 }, blockingRead);
+  const requests = [...backlog, ...Array.from({ length: random.pick([0, 1, 1, 2, 3, 6]) }, request)];
   const next = (): Buffer => Buffer.from(random.pick([request, upgrade])().text);
   const rest = random.pick([
     () => Buffer.alloc(0),
