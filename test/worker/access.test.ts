@@ -235,10 +235,10 @@ describe("a bad configuration", () => {
   });
 
   it("a credential among the options is rejected, because it would protect nothing", () => {
-    const options = { env: testEnv, token: "t0ken" } as never;
-    expect(() => createRaftWorker(options)).toThrow("token is not a valid option");
-    expect(() => createRaftObject(DurableObject, options)).toThrow("token is not a valid option");
-    expect(() => createRaftGroups(DurableObject, options)).toThrow("token is not a valid option");
+    const options = { token: "t0ken", env: testEnv } as never;
+    expect(() => createRaftWorker(options)).toThrow("would not protect anything");
+    expect(() => createRaftObject(DurableObject, options)).toThrow("would not protect anything");
+    expect(() => createRaftGroups(DurableObject, options)).toThrow("would not protect anything");
   });
 
   it("a bad configuration prevents a node from starting", async () => {

@@ -4,6 +4,7 @@ import { describe, expect, it, vi } from "vitest";
 import { createRaftObject } from "../../worker/durable-object/create-raft-object.ts";
 import type { RaftWorkerOptions } from "../../worker/front/create-raft-worker.ts";
 import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
+import { createRaftGroups } from "../../worker/groups/create-raft-groups.ts";
 import { leaderOf, stubOf, testEnv } from "./support/cluster.ts";
 
 const wrongUsage = (message: RegExp) =>
@@ -22,20 +23,46 @@ describe("invalid options are refused in one line", () => {
     [{ routes: [""] }, /routes: "" is not the first segment/],
     [{ routes: ["status"] }, /routes: "status" conflicts with a built-in route/],
     [{ routes: "tally" as never }, /routes must be an array/],
-    [{ token: "t0ken" } as never, /token is not a valid option and would not protect anything/],
+    [{ token: "t0ken" } as never, /no option "token"; it would not protect anything/],
+    [{ auth: () => false } as never, /no option "auth"; use authorize/],
     [{ binding: "" }, /binding must be the name/],
   ])("`createRaftWorker` rejects the options %o", (options, message) => {
     expect(() => createRaftWorker(options)).toThrow(wrongUsage(message));
   });
 
   it.each<[object, RegExp]>([
-    [{ secret: "hush" }, /secret is not a valid option/],
+    [{ secret: "hush" }, /no option "secret"; it would not protect anything/],
+    [{ machine: {} }, /no option "machine"; use stateMachine/],
     [{ binding: 5 }, /binding must be the name/],
     [{ stateMachine: {} }, /stateMachine must be a factory function/],
     [{ fetch: "tally" }, /fetch must be a function/],
     [{ alarm: 5 }, /alarm must be a function/],
   ])("`createRaftObject` rejects the options %o", (options, message) => {
     expect(() => createRaftObject(DurableObject, options)).toThrow(wrongUsage(message));
+  });
+
+  it.each<[object, RegExp]>([
+    [{ backup: { bucket: "COPIES" } }, /no option "backup"; use backups/],
+    [{ jurisdiction: "eu" }, /use place/],
+    [{ authorise: () => false }, /use authorize/],
+    [{ stateMachine: () => null }, /use machine/],
+  ])("`createRaftGroups` rejects the options %o", (options, message) => {
+    expect(() => createRaftGroups(DurableObject, { env: testEnv, ...options })).toThrow(wrongUsage(message));
+  });
+
+  it("a misspelled jurisdiction from `place` is rejected", async () => {
+    const place = () => ({ locations: ["weur", "eeur", "weur"], juristiction: "eu" }) as const;
+    await expect(createRaftGroups(DurableObject, { env: testEnv, place }).delete("room")).rejects.toThrow(
+      /no option "juristiction"/,
+    );
+  });
+
+  it("`call` rejects an unknown option, and calls nothing", async () => {
+    const method = vi.fn();
+    await expect(createRaftWorker().call(testEnv, method, { retry: true } as never)).rejects.toThrow(
+      wrongUsage(/no option "retry"/),
+    );
+    expect(method).not.toHaveBeenCalled();
   });
 
   it("`createRaftObject` throws without the DurableObject base class", () => {

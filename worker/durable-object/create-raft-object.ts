@@ -1,10 +1,10 @@
-import { refuseStrayCredentials } from "../../shared/config/stray-credentials.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import type { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
-import { CREDENTIALS_ADVICE } from "../config/config.ts";
+import type { KnownOptions } from "../../shared/util/known-options.ts";
+import { refuseUnknownOptions } from "../config/check-options.ts";
 import { DEFAULT_BINDING, EDGE_STORE_LIMITS } from "../config/defaults.ts";
 import { checkBinding } from "../config/load-environment.ts";
 import type { DurableObjectBase, PeerStub, PlatformState } from "../platform/platform-types.ts";
@@ -62,6 +62,13 @@ export type RaftObjectClass<Base extends DurableObjectBase, Machine extends Stat
   ...args: ConstructorParameters<Base>
 ) => RaftObject<Machine> & InstanceType<Base>;
 
+const OPTIONS: KnownOptions<RaftObjectOptions<StateMachine>> = {
+  binding: true,
+  stateMachine: true,
+  fetch: true,
+  alarm: true,
+};
+
 /**
  * Creates a Durable Object class in which each instance is one node of a cluster. The Durable Object's name is the node id,
  * and `env` (`Settings`) lists the other nodes. For `base`, pass `DurableObject` from "cloudflare:workers" (available only
@@ -81,7 +88,7 @@ export function createRaftObject<
   if (typeof base !== "function") {
     throw usageError('createRaftObject requires the DurableObject class from "cloudflare:workers"');
   }
-  refuseStrayCredentials(options, [], CREDENTIALS_ADVICE);
+  refuseUnknownOptions("createRaftObject", options, OPTIONS);
   checkBinding(binding);
   if (stateMachine !== undefined && typeof stateMachine !== "function") {
     throw usageError("stateMachine must be a factory function, for example () => counter.create()");

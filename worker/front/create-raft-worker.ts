@@ -1,10 +1,11 @@
-import { refuseStrayCredentials } from "../../shared/config/stray-credentials.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { isFromBrowser } from "../../shared/http/browser/browser-request.ts";
 import { isRouteSegment } from "../../shared/protocol/ids.ts";
+import type { KnownOptions } from "../../shared/util/known-options.ts";
+import { refuseUnknownOptions } from "../config/check-options.ts";
 import type { ConfiguredNode } from "../config/config.ts";
-import { badConfiguration, CREDENTIALS_ADVICE } from "../config/config.ts";
+import { badConfiguration } from "../config/config.ts";
 import { DEFAULT_BINDING } from "../config/defaults.ts";
 import type { Environment } from "../config/load-environment.ts";
 import { checkBinding, loadEnvironment } from "../config/load-environment.ts";
@@ -73,6 +74,9 @@ export interface RaftWorker<Binding extends string = typeof DEFAULT_BINDING> {
 /** The retry options for stubs. A retry is safe, because the platform retries only a request that certainly did not arrive. */
 const retry = { maxRetries: 1, timeoutMs: 2000 };
 
+const METHOD_OPTIONS: KnownOptions<MethodOptions> = { retryUnknown: true };
+const OPTIONS: KnownOptions<RaftWorkerOptions> = { binding: true, path: true, routes: true, authorize: true };
+
 /**
  * Creates a handler that you can use as a Worker's default export or call from your own handler. `/A/status` maps to
  * `/status` on node A. If the path does not specify a node, the Worker picks one, preferring the leader if it is known.
@@ -86,7 +90,7 @@ export function createRaftWorker<const Binding extends string = typeof DEFAULT_B
   options: RaftWorkerOptions<Binding> = {},
 ): RaftWorker<Binding> {
   const { binding = DEFAULT_BINDING, path = "", routes = [], authorize } = options;
-  refuseStrayCredentials(options, [], CREDENTIALS_ADVICE);
+  refuseUnknownOptions("createRaftWorker", options, OPTIONS);
   checkBinding(binding);
   checkPath(path);
   checkRoutes(routes);
@@ -120,7 +124,9 @@ export function createRaftWorker<const Binding extends string = typeof DEFAULT_B
       const front = frontOf(env);
       return await (front instanceof Front ? front.handle(request) : refuse(request, front));
     },
-    async call(env, method, { retryUnknown = false } = {}) {
+    async call(env, method, options = {}) {
+      refuseUnknownOptions("call", options, METHOD_OPTIONS);
+      const { retryUnknown = false } = options;
       const front = frontOf(env);
       if (!(front instanceof Front)) throw front;
       const { [binding as Binding]: durableObjects } = env;

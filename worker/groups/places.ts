@@ -10,6 +10,8 @@ import { makeConfiguration } from "../../shared/raft/configuration.ts";
 import type { Configuration } from "../../shared/raft/types.ts";
 import { printable } from "../../shared/text/printable.ts";
 import { fieldsOf } from "../../shared/util/json.ts";
+import type { KnownOptions } from "../../shared/util/known-options.ts";
+import { optionsProblem } from "../../shared/util/known-options.ts";
 import type { Config } from "../config/config.ts";
 import { badConfiguration } from "../config/config.ts";
 import type { Environment } from "../config/load-environment.ts";
@@ -49,6 +51,7 @@ export interface GroupPlace {
  */
 export type PlaceGroup = (name: string) => GroupPlace;
 
+const PLACE: KnownOptions<GroupPlace> = { locations: true, jurisdiction: true };
 const NO_JURISDICTION =
   "the platform rejected the jurisdiction that place returned. Local workerd (wrangler dev, Vitest) does not support " +
   "jurisdictions, so omit it there";
@@ -157,5 +160,7 @@ function checked(place: GroupPlace): GroupPlace {
     throw badConfiguration(`place must return { locations: [a, b, c] }, each one of ${LOCATIONS.join(" ")}`);
   if (jurisdiction !== undefined && typeof jurisdiction !== "string")
     throw badConfiguration('the jurisdiction returned by place must be a string, such as "eu"');
+  const problem = optionsProblem("the result of place", place, PLACE);
+  if (problem !== null) throw badConfiguration(problem);
   return place;
 }

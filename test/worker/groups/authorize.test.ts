@@ -155,7 +155,8 @@ describe("`argument()` of `authorize`", () => {
       '{"__proto__":{"who":"bob"}}',
     ];
     const query = `argument=${encodeURIComponent(BOB)}`;
-    for (const route of [`command?${query}`, `read?${query}`])
+    expect(problemOf(await post(`command?${query}`, ANN))).toBe("400 bad-parameter");
+    for (const route of ["command", `read?${query}`])
       for (const type of ["application/json", "text/plain", TYPED_VALUE_TYPE.toUpperCase()])
         for (const body of plain)
           expect((await post(route, body, { "content-type": type })).json(), body).toEqual({
