@@ -6,7 +6,7 @@ import { defineObject } from "../../shared/programs/objects/define-object.ts";
 import type { Settings } from "../../worker/config/settings.ts";
 import { createRaftObject } from "../../worker/durable-object/create-raft-object.ts";
 import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
-import { until } from "../support/until.ts";
+import { POLLING, until } from "../support/until.ts";
 import { ORIGIN, testEnv } from "./support/cluster.ts";
 import { counter, Stage } from "./support/stage.ts";
 
@@ -48,14 +48,15 @@ describe("`authorize` of groups", () => {
 
   it('opens only methods, /health and chaos with true, and the rest with "all"', async () => {
     const ask = open({ machine });
+    // A member is unhealthy during an election.
     for (const line of ["POST /v1/object/pay", "GET /health", "GET /B/health", "GET /A/chaos", "GET /ui"])
-      expect(await ask(line, true), line).toBe("served");
+      await expect.poll(() => ask(line, true), { ...POLLING, message: line }).toBe("served");
     const others = ["DELETE", "GET /B/v1/backup", "GET /metrics", "GET /v1/changes", "POST /health"];
     for (const line of [...OPERATOR_ROUTES, ...others, "GET /A/chaos/../v1/backup"])
       for (const result of [true, { name: "ann" }])
         expect(await ask(line, result), line).toBe("403 forbidden");
     for (const line of ["POST /v1/object/count", ...OPERATOR_READS.map((path) => `GET ${path}`), "DELETE"])
-      expect(await ask(line, "all"), line).toBe("served");
+      await expect.poll(() => ask(line, "all"), { ...POLLING, message: line }).toBe("served");
   });
 
   it("limits the callers of a state machine too", async () => {

@@ -82,10 +82,8 @@ describe("a request that shows an HTTP proxy", { tags: "long" }, () => {
 
   test("is refused even if the proxy's header follows thousands of others", async ({ sandbox }) => {
     await using node = await start(sandbox);
-    const headers = { a: Array(2_500).fill(""), ...PROXIED };
-    expect([403, 431]).toContain(
-      await statusOf(node.port, "GET /v1/kv/x", { host: "127.0.0.1", ...headers }),
-    );
+    const headers = { host: "127.0.0.1", a: Array(2_500).fill(""), ...PROXIED };
+    expect(await statusOf(node.port, "GET /v1/kv/x", headers)).toBe(403);
   });
 
   test.for([
