@@ -67,7 +67,12 @@ describe.each(FACES)("names in requests for keys over %s", (_name, open) => {
     "%s refuses unknown fields and an expiry",
     async (path) => {
       await expectRefused(naming("bad-field", '"ttl"'), "POST", path, { cmd: "SET a=1", ttl: 60 });
-      await expectRefused(naming("bad-field", "__proto__"), "POST", path, '{"cmd":"SET a=1","__proto__":{"cmd":1}}');
+      await expectRefused(
+        naming("bad-field", "__proto__"),
+        "POST",
+        path,
+        '{"cmd":"SET a=1","__proto__":{"cmd":1}}',
+      );
       await expectRefused(naming("bad-expiry", "/v1/kv"), "POST", `${path}?expire-in=5m`, { cmd: "SET a=1" });
     },
   );

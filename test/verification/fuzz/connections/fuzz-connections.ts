@@ -44,7 +44,10 @@ export async function fuzzConnections(
         const plan = planOf(random, `${first}/${at}`, SECRET, index);
         // Some clients of a TLS port have no certificate, or send plain HTTP.
         const client = tls && random.chance(0.8) ? random.pick([tls, tls, { ca: tls.ca }]) : undefined;
-        return { plan, played: await play(plan, random.pick(ports), client, checks === "survival" ? 100 : LIMIT_MS) };
+        return {
+          plan,
+          played: await play(plan, random.pick(ports), client, checks === "survival" ? 100 : LIMIT_MS),
+        };
       }),
     );
     const stored = await ask("PUT", "/v1/kv/alive")

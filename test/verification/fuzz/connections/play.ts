@@ -23,7 +23,12 @@ export interface Played {
 }
 
 /** Sends a plan's packets over a new connection to 127.0.0.1. */
-export async function play(plan: Plan, port: number, tls: ConnectionOptions | undefined, patienceMs: number): Promise<Played> {
+export async function play(
+  plan: Plan,
+  port: number,
+  tls: ConnectionOptions | undefined,
+  patienceMs: number,
+): Promise<Played> {
   const tcp = connect({ host: "127.0.0.1", port, noDelay: true }).on("error", () => undefined);
   const socket: Socket = tls ? connectTls({ ...tls, host: "127.0.0.1", socket: tcp }) : tcp;
   let text = "";
