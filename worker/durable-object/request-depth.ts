@@ -6,7 +6,7 @@ import { DEPTH_RESET_THRESHOLD, MAX_REQUEST_DEPTH } from "../config/defaults.ts"
  * has already passed through the routing Worker.
  */
 const DEPTH_OF_ALARM = 1;
-export const DEPTH_OF_REQUEST = 2;
+const DEPTH_OF_REQUEST = 2;
 
 /**
  * Tracks the platform's count of nested requests. The platform attributes an outgoing request to the Durable Object's latest
