@@ -170,6 +170,7 @@ test("a watch acknowledges what it has received, but not each small result", asy
   for (let sent = 0; sent < 5; sent++) socket!.deliver(large);
   await pass(10);
   expect(socket!.sent).toEqual([
+    "ping",
     `ack ${'{"result":0}'.length + 2 * large.length}`,
     `ack ${2 * large.length}`,
   ]);

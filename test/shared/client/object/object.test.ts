@@ -44,7 +44,7 @@ test("a watch pings its WebSocket, and reconnects after 15 minutes or when a pon
   await counts.next();
   const next = counts.next();
   await vi.advanceTimersByTimeAsync(899_000);
-  expect(sockets.map(({ send }) => send.mock.calls.length)).toEqual([29]);
+  expect(sockets.map(({ send }) => send.mock.calls.length)).toEqual([30]);
   await vi.advanceTimersByTimeAsync(2_000);
   sockets[1]!.send.mockImplementation(() => undefined);
   await vi.advanceTimersByTimeAsync(61_000);
