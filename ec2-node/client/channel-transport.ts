@@ -3,7 +3,7 @@ import { CHANNEL_PATH, CHANNEL_PROTOCOL, MAX_HEAD_LENGTH } from "../channel.ts";
 import type { ChannelCall } from "./client-end.ts";
 import { ClientEnd, TICK_MS } from "./client-end.ts";
 import type { StartRequest } from "./http-transport.ts";
-import { connectTimeout, httpTransport, MAX_CONNECT_MS } from "./http-transport.ts";
+import { connectTimeout, httpTransport, MAX_CONNECT_MS, MAX_IDLE_MS } from "./http-transport.ts";
 
 /** The pause before the next upgrade, after one was declined and after one has failed. */
 const DECLINED_MS = 300_000;
@@ -20,16 +20,17 @@ export function channelTransport(start: StartRequest): ClientTransport {
   const plain = httpTransport(start);
   const links = new Map<string, Link>();
   const transport: ClientTransport = (url, request, timeout, onProgress) => {
-    const { method, target, headers } = request;
+    const { method, target, headers, urgency = 2 } = request;
     let text = `${method} ${target}`;
     for (const name in headers) text += `\n${name}: ${headers[name]}`;
+    if (urgency < 2) text += `\npriority: u=${urgency}`;
     if (text.length > MAX_TEXT_LENGTH) return plain(url, request, timeout, onProgress);
     const link = links.getOrInsertComputed(url, () => new Link(url, start, plain));
     return new Promise((resolve) =>
-      link.send({ request, text, timeout, onProgress, resolve, head: null, parts: [] }),
+      link.send({ request, text, timeout, onProgress, resolve, id: 0, head: null, parts: [] }),
     );
   };
-  transport.healthyAt = (url) => links.get(url)?.usableEnd?.healthyAt;
+  transport.hasChannel = (url) => links.get(url)?.hasChannel ?? false;
   return transport;
 }
 
@@ -57,6 +58,7 @@ class Link {
   /** Null if calls wait for a channel. Otherwise they use HTTP/1.1, and the first one after this time also tries an upgrade. */
   #plainUntil: number | null;
   #timer: NodeJS.Timeout | undefined;
+  #awakeAt = 0;
 
   constructor(url: string, start: StartRequest, plain: ClientTransport) {
     this.#url = url;
@@ -66,12 +68,17 @@ class Link {
     this.#plainUntil = new URL(url).pathname === "/" ? null : Number.POSITIVE_INFINITY;
   }
 
-  get usableEnd(): ClientEnd | undefined {
+  get hasChannel(): boolean {
+    return this.#ends.length > 0;
+  }
+
+  get #usableEnd(): ClientEnd | undefined {
     return this.#ends.find((end) => end.isUsable);
   }
 
   send(call: ChannelCall): void {
-    const end = this.usableEnd;
+    this.#checkPause();
+    const end = this.#usableEnd;
     if (end === undefined && this.#attempts.size === 0 && performance.now() >= (this.#plainUntil ?? 0))
       this.#upgrade();
     if (end !== undefined) end.add(call);
@@ -102,7 +109,7 @@ class Link {
   }
 
   #sendWaiting(): void {
-    const end = this.usableEnd;
+    const end = this.#usableEnd;
     if (end === undefined && this.#plainUntil === null) return;
     for (const call of this.#waiting) {
       this.#waiting.delete(call);
@@ -154,12 +161,20 @@ class Link {
         return;
       }
       this.#hasUpgraded = true;
-      this.#ends.push(new ClientEnd(socket, early));
+      this.#ends.push(new ClientEnd(socket, early, this.#start.addressesOf(this.#url)));
       settle(null);
     });
   }
 
+  /** No tick passes while the process is paused, as on AWS Lambda. Its connections may have been dropped meanwhile. */
+  #checkPause(): void {
+    const now = Date.now();
+    if (now - this.#awakeAt >= MAX_IDLE_MS) for (const end of this.#ends) end.retire();
+    this.#awakeAt = now;
+  }
+
   #tick(): void {
+    this.#checkPause();
     for (const end of this.#ends) end.tick();
     this.#ends = this.#ends.filter((end) => !end.isClosed);
     for (const attempt of this.#attempts) {

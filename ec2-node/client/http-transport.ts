@@ -1,8 +1,10 @@
 import type { Agent, ClientRequest, RequestOptions } from "node:http";
 import type { Socket } from "node:net";
+import type { SecureContext } from "node:tls";
 import type { ClientTransport, Exchanged } from "../../shared/client/transport/exchange.ts";
 import { USER_AGENT } from "../../shared/protocol/user-agent.ts";
 import { joinBytes } from "../../shared/util/join-bytes.ts";
+import { NameAddresses } from "./name-addresses.ts";
 
 /**
  * How long an idle connection is kept, although a node allows 120 s. Behind a load balancer, an open connection stays at its
@@ -11,31 +13,73 @@ import { joinBytes } from "../../shared/util/join-bytes.ts";
 export const MAX_IDLE_MS = 9_000;
 export const MAX_CONNECT_MS = 10_000;
 
-/**
- * Begins a request for `target` below a node's URL. The request emits "socket" only once its connection is open, and writes
- * nothing before that.
- */
-export type StartRequest = (url: string, target: string, options: RequestOptions) => ClientRequest;
+export interface StartRequest {
+  /**
+   * Begins a request for `target` below a node's URL. The request emits "socket" only once its connection is open, and writes
+   * nothing before that.
+   */
+  (url: string, target: string, options: RequestOptions): ClientRequest;
+  addressesOf(url: string): NameAddresses;
+}
 
 /** Creates a pool of kept-open connections. `ca` replaces Node's trusted authorities. An idle connection keeps no process alive. */
 export function connectionPool(ca: string | undefined): StartRequest {
-  const agents = new Map<boolean, Agent>();
-  const urls = new Map<string, URL>();
-  return (url, target, options) => {
-    const { protocol, hostname, port, pathname } = urls.getOrInsertComputed(url, () => new URL(url));
-    const usesTls = protocol === "https:";
-    // Importing node:http would load Node's whole fetch implementation.
-    const http = process.getBuiltinModule(usesTls ? "node:https" : "node:http");
-    const agent = agents.getOrInsertComputed(usesTls, () => {
-      const trust = ca && { secureContext: process.getBuiltinModule("node:tls").createSecureContext({ ca }) };
-      const kept = { keepAlive: true, timeout: MAX_IDLE_MS, maxFreeSockets: Number.POSITIVE_INFINITY };
-      return withOpenSockets(new http.Agent({ ...kept, ...trust }), usesTls ? "secureConnect" : "connect");
-    });
-    // The target is appended as it is, because the URL class would resolve the keys "." and "..".
-    const path = (pathname === "/" ? "" : pathname) + target;
-    const headers = { "user-agent": USER_AGENT, ...options.headers };
-    return http.request({ ...options, agent, host: hostname.replace(/^\[|\]$/g, ""), port, path, headers });
+  const origins = new Map<string, Origin>();
+  const urls = new Map<string, { readonly origin: Origin; readonly prefix: string }>();
+  let secureContext: SecureContext | undefined;
+  const trust = (): SecureContext | undefined => {
+    if (ca) secureContext ??= process.getBuiltinModule("node:tls").createSecureContext({ ca });
+    return secureContext;
   };
+  const placeOf = (url: string) =>
+    urls.getOrInsertComputed(url, () => {
+      const parsed = new URL(url);
+      const origin = origins.getOrInsertComputed(parsed.origin, () => new Origin(parsed, trust));
+      return { origin, prefix: parsed.pathname === "/" ? "" : parsed.pathname };
+    });
+  const start: StartRequest = (url, target, options) => {
+    const { origin, prefix } = placeOf(url);
+    // The target is appended as it is, because the URL class would resolve the keys "." and "..".
+    return origin.request(prefix + target, options);
+  };
+  start.addressesOf = (url) => placeOf(url).origin.addresses;
+  return start;
+}
+
+/** The connections to one host and port. */
+class Origin {
+  readonly addresses: NameAddresses;
+  readonly #http: Pick<typeof import("node:http"), "Agent" | "request">;
+  readonly #agent: Agent;
+  readonly #options: RequestOptions;
+  /** By the wall clock, because no timer closes an idle connection while the process is paused. */
+  #usedAt = Date.now();
+
+  constructor({ protocol, hostname, port }: URL, trust: () => SecureContext | undefined) {
+    const usesTls = protocol === "https:";
+    const host = hostname.replace(/^\[|\]$/g, "");
+    const secureContext = usesTls ? trust() : undefined;
+    const kept = { keepAlive: true, timeout: MAX_IDLE_MS, maxFreeSockets: Number.POSITIVE_INFINITY };
+    this.addresses = new NameAddresses(host);
+    // Importing node:http would load Node's whole fetch implementation.
+    this.#http = process.getBuiltinModule(usesTls ? "node:https" : "node:http");
+    const agent = new this.#http.Agent({ ...kept, ...(secureContext && { secureContext }) });
+    this.#agent = withOpenSockets(agent, usesTls ? "secureConnect" : "connect");
+    this.#options = { agent, host, port, lookup: this.addresses.lookup };
+  }
+
+  request(path: string, options: RequestOptions): ClientRequest {
+    const now = Date.now();
+    const isStale = now - this.#usedAt >= MAX_IDLE_MS;
+    this.#usedAt = now;
+    for (const sockets of Object.values(this.#agent.freeSockets)) {
+      // The agent takes the last one next.
+      if (isStale || this.addresses.isOutdated(sockets?.at(-1)?.remoteAddress))
+        for (const socket of [...sockets!]) socket.destroy();
+    }
+    const headers = { "user-agent": USER_AGENT, ...options.headers };
+    return this.#http.request({ ...options, ...this.#options, path, headers });
+  }
 }
 
 /** Makes `agent` hand out a new socket only after `event`. If its request is given up meanwhile, the next one gets the socket. */

@@ -1,4 +1,5 @@
 import type { Socket } from "node:net";
+import type { Urgency } from "../../shared/client/transport/exchange.ts";
 import type { RaftLiteError } from "../../shared/errors.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import { bodyIncomplete, bodyTooLarge, CLIENT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
@@ -13,10 +14,10 @@ import {
   LAST,
   MAX_BUFFERED_BYTES,
   MAX_HEAD_LENGTH,
-  MAX_SHORT_LENGTH,
   MORE,
   RETIRE,
 } from "../channel.ts";
+import { MAX_SHORT_LENGTH } from "../channel-outbox.ts";
 import { defer } from "../defer.ts";
 import { FastPathHeaders, FastPathRequest } from "./fast-path-request.ts";
 import { nodeHttpHost } from "./http-host.ts";
@@ -71,6 +72,7 @@ const UNSENT = new Set([
 interface ServedCall {
   readonly id: number;
   readonly bytes: number;
+  urgency: Urgency;
   /** Takes the next part of the request's body. */
   onPart: ((part: Buffer) => void) | undefined;
   /** Each function releases something that the call holds. */
@@ -87,6 +89,8 @@ export class NodeEnd implements ResponseReader {
   /** The long body, or part of one, that each call is sending. */
   readonly #unsent = new Map<ServedCall, string | Uint8Array>();
   #unsentBytes = 0;
+  /** The memory of the calls that have ended, and whose short response waits for the window. */
+  readonly #leaving = new Map<number, number>();
   #streamedResults = 0;
   readonly #room = new ResponseRoom();
   /** Includes canceled calls whose handlers are still running. */
@@ -107,7 +111,7 @@ export class NodeEnd implements ResponseReader {
     this.#channel = new Channel(socket, early, (id, kind, head, body) => this.#read(id, kind, head, body));
     socket.on("data", () => this.#pace()).on("drain", () => socket.resume());
     socket.on("close", () => {
-      for (const call of this.#calls.values()) this.#end(call);
+      for (const id of [...this.#calls.keys(), ...this.#leaving.keys()]) this.#drop(id);
       options.unread.end(this);
     });
   }
@@ -132,21 +136,25 @@ export class NodeEnd implements ResponseReader {
   /** Must be called every `BEAT_MS`. */
   beat(isHealthy: boolean): void {
     const channel = this.#channel;
-    const isOwed = this.#unsentBytes > 0 || channel.socket.isPaused();
+    const isOwed = this.#unsentBytes > 0 || channel.isBacklogged || channel.socket.isPaused();
     this.#stalledMs =
       isOwed && channel.confirmedBytes === this.#confirmedAtBeat ? this.#stalledMs + BEAT_MS : 0;
     this.#confirmedAtBeat = channel.confirmedBytes;
-    this.#idleMs = this.#calls.size === 0 ? this.#idleMs + BEAT_MS : 0;
+    this.#idleMs = this.#isIdle ? this.#idleMs + BEAT_MS : 0;
     if (this.#idleMs > this.#options.keepAliveMs || this.#stalledMs > this.#maxStalledMs) this.destroy();
-    else channel.send(channel.readBytes, BEAT, isHealthy ? HEALTHY : "");
+    else channel.signal(channel.readBytes, BEAT, isHealthy ? HEALTHY : "");
   }
 
   retire(): void {
-    this.#channel.send(0, RETIRE);
+    this.#channel.signal(0, RETIRE);
   }
 
   closeIfIdle(): void {
-    if (this.#calls.size === 0) defer(() => this.#channel.socket.destroySoon());
+    if (this.#isIdle) defer(() => this.#channel.socket.destroySoon());
+  }
+
+  get #isIdle(): boolean {
+    return this.#calls.size + this.#leaving.size === 0;
   }
 
   destroy(): void {
@@ -168,7 +176,7 @@ export class NodeEnd implements ResponseReader {
     this.#framesInTurn++;
     // A number is never used again, so a late response cannot be taken for another call's.
     if (kind > CANCEL || isNew !== id > this.#lastId || head.length > MAX_HEAD_LENGTH) this.destroy();
-    else if (kind === CANCEL) this.#end(this.#calls.get(id));
+    else if (kind === CANCEL) this.#drop(id);
     else if (isNew) this.#begin(id, kind, head, body);
     else this.#calls.get(id)?.onPart?.(body);
   }
@@ -177,6 +185,8 @@ export class NodeEnd implements ResponseReader {
     const call: ServedCall = {
       id,
       bytes: CALL_BYTES + head.length + body.length,
+      // A refusal does not wait, because nothing would bound the refusals that do.
+      urgency: 0,
       onPart: undefined,
       onEnd: [],
     };
@@ -192,7 +202,12 @@ export class NodeEnd implements ResponseReader {
     } else {
       const request = new FastPathRequest(method, target, this.#headersOf(head.slice(line.length)));
       const length = request.headers.contentLength ?? 0;
-      if (kind === LAST) request.body = body;
+      const priority = request.headers.get("priority");
+      call.urgency = priority === "u=0" ? 0 : priority === "u=1" ? 1 : 2;
+      // A body is a view of the socket's chunk, all of which a blocking read would keep in memory.
+      if (kind === LAST)
+        request.body =
+          body.length > 0 && MAY_BLOCK.test(target) ? Buffer.from(new Uint8Array(body).buffer) : body;
       else if (body.length === 0 && Number.isInteger(length) && length > 0)
         request.arriving = this.#receive(call, length);
       else this.destroy();
@@ -238,7 +253,7 @@ export class NodeEnd implements ResponseReader {
           else discard(response);
         } catch {
           // A program's own route may return a response whose body was read already.
-          this.#finish(call, CANCEL);
+          this.#cancel(call);
         }
       },
       () => this.destroy(),
@@ -273,7 +288,7 @@ export class NodeEnd implements ResponseReader {
       fail(isTooLarge ? bodyTooLarge(CLIENT_BODY_LIMIT_BYTES, length) : noRoomForUpload());
       return promise;
     }
-    const timer = setTimeout(() => this.#finish(call, CANCEL), bodyWithinMs);
+    const timer = setTimeout(() => this.#cancel(call), bodyWithinMs);
     call.onPart = (part) => {
       if (upload.size + part.length > length) return this.destroy();
       upload.add(part);
@@ -302,24 +317,31 @@ export class NodeEnd implements ResponseReader {
     for (const name in fields) if (!UNSENT.has(name)) head += `\n${name}: ${fields[name]}`;
     if (head.length > MAX_HEAD_LENGTH) {
       discard(response);
-      this.#finish(call, CANCEL);
+      this.#cancel(call);
     } else if (watch !== undefined) this.#sendWatch(call, head, watch);
     else if (content instanceof ReadableStream)
       this.#sendStream(call, head, content, fields["raft-outcome"] === "applied");
-    else if (content === null || content.length <= MAX_SHORT_LENGTH)
-      this.#finish(call, LAST, head, content ?? "");
-    else this.#sendLong(call, LAST, head, content, () => this.#end(call));
+    else if (content === null || content.length <= MAX_SHORT_LENGTH) this.#finish(call, head, content ?? "");
+    else {
+      this.#sendHead(call, head);
+      this.#sendLong(call, LAST, content, () => this.#end(call));
+    }
+  }
+
+  /** A head travels as a short message, so the client sees early that its response has begun. */
+  #sendHead({ id, urgency }: ServedCall, head: string): void {
+    this.#channel.send(id, MORE, head, "", urgency);
   }
 
   #sendWatch(call: ServedCall, head: string, watch: WatchStream): void {
     call.onEnd.push(watch.close);
-    this.#channel.send(call.id, MORE, head);
+    this.#sendHead(call, head);
     watch.start({
       takesChunks: false,
       isEncrypted: false,
-      write: (bytes, onSent) => this.#channel.send(call.id, MORE, "", bytes, onSent),
-      end: () => this.#finish(call, LAST),
-      destroy: () => this.#finish(call, CANCEL),
+      write: (bytes, onSent) => this.#channel.send(call.id, MORE, "", bytes, call.urgency, onSent),
+      end: () => this.#finish(call),
+      destroy: () => this.#cancel(call),
     });
   }
 
@@ -333,29 +355,24 @@ export class NodeEnd implements ResponseReader {
       void reader
         .read()
         .then(({ done, value }) => {
-          if (done) this.#finish(call, LAST);
-          else if (this.#calls.has(call.id)) this.#sendLong(call, MORE, "", value, next);
+          if (done) this.#finish(call);
+          else if (this.#calls.has(call.id)) this.#sendLong(call, MORE, value, next);
         })
-        .catch(() => this.#finish(call, CANCEL));
+        .catch(() => this.#cancel(call));
     call.onEnd.push(() => void reader.cancel().catch(() => undefined));
-    this.#channel.send(call.id, MORE, head);
+    this.#sendHead(call, head);
     next();
   }
 
   /** Sends a body that counts toward the node's limit on unread responses until it has left. */
-  #sendLong(
-    call: ServedCall,
-    kind: number,
-    head: string,
-    body: string | Uint8Array,
-    onSent: () => void,
-  ): void {
+  #sendLong(call: ServedCall, kind: number, body: string | Uint8Array, onSent: () => void): void {
     if (this.#unsent.set(call, body).size === 1) this.#options.unread.begin(this, null);
     this.#unsentBytes += body.length;
-    this.#channel.send(call.id, kind, head, body, () => {
+    const release = (): void => {
       this.#releaseUnsent(call);
       onSent();
-    });
+    };
+    this.#channel.send(call.id, kind, "", body, call.urgency, release, kind === MORE);
   }
 
   #releaseUnsent(call: ServedCall): void {
@@ -365,15 +382,36 @@ export class NodeEnd implements ResponseReader {
     this.#maxStalledMs = this.#options.keepAliveMs;
   }
 
-  #finish(call: ServedCall, kind: number, head?: string, body?: string | Uint8Array): void {
-    if (this.#end(call)) this.#channel.send(call.id, kind, head, body);
+  /** Ends the call with a short last part. While that waits for the window, it counts like an open call. */
+  #finish(call: ServedCall, head = "", body: string | Uint8Array = ""): void {
+    const { id, urgency } = call;
+    if (!this.#end(call)) return;
+    this.#channel.send(id, LAST, head, body, urgency);
+    if (!this.#channel.isBacklogged || !this.#channel.whenSent(id, () => this.#drop(id))) return;
+    // A character may take two bytes.
+    const bytes = CALL_BYTES + 2 * (head.length + body.length);
+    this.#leaving.set(id, bytes);
+    this.#count(bytes);
+  }
+
+  #cancel({ id }: ServedCall): void {
+    if (!this.#calls.has(id)) return;
+    this.#drop(id);
+    this.#channel.signal(id, CANCEL);
+  }
+
+  /** Ends a call, and discards what has not left of its response. */
+  #drop(id: number): void {
+    this.#end(this.#calls.get(id));
+    this.#channel.drop(id);
+    this.#count(-(this.#leaving.get(id) ?? 0));
+    this.#leaving.delete(id);
   }
 
   /** Releases all that the call holds. Returns false if it had ended already. */
   #end(call: ServedCall | undefined): boolean {
     if (call === undefined || !this.#calls.delete(call.id)) return false;
     this.#count(-call.bytes);
-    this.#channel.drop(call.id);
     this.#releaseUnsent(call);
     for (const release of call.onEnd) release();
     return true;

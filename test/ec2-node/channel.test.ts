@@ -5,8 +5,10 @@ import { setImmediate as turn } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { BEAT, CANCEL, LAST, MORE } from "../../ec2-node/channel.ts";
 import { channelTransport } from "../../ec2-node/client/channel-transport.ts";
+import type { ChannelCall } from "../../ec2-node/client/client-end.ts";
 import { ClientEnd } from "../../ec2-node/client/client-end.ts";
 import { connectionPool } from "../../ec2-node/client/http-transport.ts";
+import { NameAddresses } from "../../ec2-node/client/name-addresses.ts";
 import { nodeHttpHost } from "../../ec2-node/http/http-host.ts";
 import { listen } from "../../ec2-node/http/server.ts";
 import { Uploads } from "../../ec2-node/http/uploads.ts";
@@ -101,7 +103,7 @@ test.each(seeds(3))(
         }
         const exchanged = await sent;
         deadline.dispose();
-        if (exchanged === undefined && deadline.reason === "aborted") continue;
+        if ((exchanged === undefined || exchanged.type === "over") && deadline.reason === "aborted") continue;
         const { reply } = exchanged as Extract<Exchanged, { type: "reply" }>;
         expect([reply.headers.get("target"), Buffer.from(reply.body).toString() === text]).toEqual([
           target,
@@ -181,28 +183,32 @@ test.each(seeds(2))(
 );
 
 test.each(seeds(2))(
-  "no frames crash a client, leave a call open, or make it unsent (seed %i)",
+  "no frames crash a client, leave a call open, or make it unsent once it has left (seed %i)",
   { tags: "long" },
   async (seed) => {
     const dice = new Dice(seed);
     for (let round = 0; round < 150; round++) {
       const [near, far] = await socketPair();
-      const end = new ClientEnd(near, Buffer.alloc(0));
-      far.resume();
+      const end = new ClientEnd(near, Buffer.alloc(0), new NameAddresses(""));
+      let received = "";
+      far.on("data", (bytes: Buffer) => (received += bytes.toString("latin1")));
       const timeout = new Deadline(20_000);
+      const sent: ChannelCall[] = [];
       const calls = [1, 2, 3, 4].map(
-        () =>
+        (call) =>
           new Promise<Exchanged | undefined>((resolve) => {
             const request = { method: "PUT", target: "/", body: "v".repeat(dice.pick(LENGTHS)) } as const;
-            end.add({
+            sent.push({
               request,
-              text: "PUT /",
+              text: `PUT /${call}`,
               timeout,
               onProgress: () => undefined,
               resolve,
+              id: 0,
               head: null,
               parts: [],
             });
+            end.add(sent.at(-1)!);
           }),
       );
       const frames = Array.from({ length: 1 + dice.below(12) }, () => {
@@ -219,11 +225,12 @@ test.each(seeds(2))(
       await dice.trickle(far, isDamaged ? dice.damage(Buffer.concat(frames)) : Buffer.concat(frames));
       far.end();
       for (const [at, exchanged] of (await Promise.all(calls)).entries()) {
-        expect(["reply", "lost"]).toContain(exchanged?.type);
+        const hasLeft = received.includes(`PUT /${at + 1}`);
+        expect(["reply", "lost", ...(hasLeft ? [] : ["unsent"])]).toContain(exchanged?.type);
         if (exchanged?.type !== "reply") continue;
         expect(String(exchanged.reply.status)).toMatch(/^[2-5]\d\d$/);
         if (!isDamaged)
-          expect(Buffer.from(exchanged.reply.body).toString()).toMatch(new RegExp(`^${at + 1}*$`));
+          expect(Buffer.from(exchanged.reply.body).toString()).toMatch(new RegExp(`^${sent[at]!.id}*$`));
       }
       timeout.dispose();
     }

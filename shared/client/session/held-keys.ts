@@ -98,12 +98,10 @@ export class HeldKeys {
     const { signal } = batch.stop;
     try {
       const call = txnCall(keys.map(({ key, session }) => ({ verb: "check-session", key, session })));
-      // A check gets at least as long as a renewal, so that it works on every link on which the session stays alive.
-      const caller = {
-        ...this.#caller,
-        timeoutMs: Math.ceil(Math.max(...keys.map(({ periodMs }) => periodMs))),
-      };
-      const { entries, errors } = await perform(caller, { ...call, isUrgent: true }, signal);
+      // A check gets as long as a renewal, so that it works on every link on which the session stays alive.
+      const timeoutMs = Math.ceil(Math.max(...keys.map(({ periodMs }) => periodMs)));
+      const check = { ...call, isUrgent: true, leaseMs: 2 * timeoutMs };
+      const { entries, errors } = await perform({ ...this.#caller, timeoutMs }, check, signal);
       for (const { operation } of errors) keys[operation]?.end();
       for (const [at, { createIndex }] of entries.entries())
         if (createIndex !== (keys[at]!.createIndex ?? createIndex)) keys[at]!.end();

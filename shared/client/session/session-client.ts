@@ -8,6 +8,8 @@ import { DEFAULT_TTL_MS } from "./session.ts";
 /** State shared by all locks and registrations of one client. */
 export class SessionClient {
   /** For all of the client's calls, so that any success resumes the cleanup. */
+  readonly ordinaryCaller: Caller;
+  /** The same for the requests of locks and sessions, which overtake the others. */
   readonly caller: Caller;
   readonly cleanup: SessionCleanup;
   readonly heldKeys: HeldKeys;
@@ -17,8 +19,9 @@ export class SessionClient {
   readonly #shortRenewals = new RenewalQueue();
 
   constructor(caller: Caller) {
-    this.cleanup = new SessionCleanup(caller);
-    this.caller = { ...caller, onSuccess: this.cleanup.recordSuccess };
+    this.cleanup = new SessionCleanup({ ...caller, isForLocks: true });
+    this.ordinaryCaller = { ...caller, onSuccess: this.cleanup.recordSuccess };
+    this.caller = { ...this.ordinaryCaller, isForLocks: true };
     this.heldKeys = new HeldKeys(this.caller);
   }
 

@@ -89,10 +89,6 @@ export class WriteCalls {
     return this.#unproven.includes(this.#call!);
   }
 
-  get #mayLeaveCall(): boolean {
-    return !this.#isCallUnknown || this.#mayRepeat;
-  }
-
   /** Returns the idempotency key for the next request. */
   callFor(remainingMs: number): IdempotencyKey {
     if (this.#call !== null) return this.#call;
@@ -109,16 +105,20 @@ export class WriteCalls {
     this.#call = null;
   }
 
-  /** Records that a finished request may have taken effect. */
+  /** Records that a request may have taken effect. */
   recordUnknown(): void {
     this.#isCallUnknown = true;
   }
 
   /**
    * Records an error response to the current idempotency key, and returns what to do next. `hasTime`: the response has the
-   * header with the cluster's clock.
+   * header with the cluster's clock. `hasOpenAttempt`: another request with this key is open, and was recorded as unknown.
    */
-  recordError({ code, status, outcome, again, replyStatus }: RetryVerdict, hasTime: boolean): NextStep {
+  recordError(
+    { code, status, outcome, again, replyStatus }: RetryVerdict,
+    hasTime: boolean,
+    hasOpenAttempt: boolean,
+  ): NextStep {
     // Recognise the node's own errors about the idempotency key, such as `result-lost`. The code alone is not enough, because a
     // custom state machine may throw the same codes. A state machine's errors differ in that they carry the time header, and
     // have the outcome `applied` if their status is 5xx.
@@ -131,7 +131,8 @@ export class WriteCalls {
       const wasUnproven = this.#isCallUnproven;
       if (hasTime && code === "call-expired") this.#recordExpired();
       else this.#recordUnproven();
-      if (!hasTime || !this.#mayLeaveCall) return "last-round";
+      const mayLeaveCall = !this.#isCallUnknown || (this.#mayRepeat && !hasOpenAttempt);
+      if (!hasTime || !mayLeaveCall) return "last-round";
       // A proxy's duplicate with the expired key may have been executed, and the nodes may have forgotten it since. Remember
       // that, so that a failed `cas` under the new key is reported as an unknown outcome and not as a conflict.
       if (code === "call-expired" && wasUnproven && this.#isCallUnproven) this.isOtherUnknown = true;

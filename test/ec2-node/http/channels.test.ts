@@ -142,6 +142,15 @@ test.each(["?index=2", "?stream"])(
   },
 );
 
+test("a blocking read holds only its own bytes of the chunk that it came in", async () => {
+  const { socket, requests, waiting } = await open();
+  socket.write(
+    Buffer.concat([frame(1, LAST, "GET /v1/kv/x?index=2", "b"), frame(0, MORE, "", "v".repeat(60_000))]),
+  );
+  await waiting(1);
+  expect((requests[0]!.body as Buffer).buffer.byteLength).toBe(1);
+});
+
 describe("a body that is still arriving", () => {
   const BYTES = 500_000;
   const HEAD = `PUT /v1/kv/large\ncontent-length: ${BYTES}`;

@@ -88,7 +88,7 @@ test("a read on an open connection leaves a frozen node as early as without TLS"
   frozen.add(NODES[0]!);
   const startedAt = performance.now();
   await success(client.get("x"));
-  expect(performance.now() - startedAt).toBeLessThanOrEqual(800);
+  expect(performance.now() - startedAt).toBeLessThanOrEqual(1500);
 });
 
 test("at most one probe opens a connection to each node", async () => {

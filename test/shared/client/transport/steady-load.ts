@@ -30,7 +30,7 @@ function drawScenario(seed: number) {
     timeoutMs: Math.max(between(300, 2_000), between(4, 8) * roundTripMs),
     hasSignal: pick(false, true),
     method: pick("GET" as const, "PUT" as const),
-    outage: pick("vanish" as const, "refuse" as const, "freeze" as const),
+    outage: pick("vanish" as const, "refuse" as const, "freeze" as const, "crawl" as const),
     outageFromMs: pick(0, between(100, 1_000)),
     outageMs: between(200, 4_000),
   };
@@ -52,7 +52,10 @@ function transportOf(scenario: Scenario, now: () => number): ClientTransport {
     const isRefused = isDown && outage === "refuse";
     const setupMs = idleConnections > 0 ? 0 : connectMs;
     idleConnections = isRefused ? 0 : Math.max(0, idleConnections - 1);
-    if (!isRefused) freeAt = Math.max(freeAt, isDown ? backAt : now()) + serviceMs;
+    // A slow link or node serves half of the load.
+    if (isDown && outage === "crawl")
+      freeAt = Math.max(freeAt, now()) + (2 * TICK_MS) / scenario.callsPerTick;
+    else if (!isRefused) freeAt = Math.max(freeAt, isDown ? backAt : now()) + serviceMs;
     const latencyMs = roundTripMs + (isRefused ? 0 : setupMs + freeAt - now());
     await new Deadline(Math.ceil(latencyMs), deadline).whenOver();
     if (deadline.reason !== null) return undefined;
