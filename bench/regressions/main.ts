@@ -58,7 +58,9 @@ async function open(source: string): Promise<{ names: string[]; measure(name: st
 }
 
 const [base, own] = await Promise.all([open(flags.with), open(flags.of || CHECKOUT)]);
-const names = own.names.filter((name) => name.toLowerCase().includes(flags.only.toLowerCase()));
+const names = own.names.filter(
+  (name) => base.names.includes(name) && name.toLowerCase().includes(flags.only.toLowerCase()),
+);
 if (names.length === 0) refuse(`no program's name contains "${flags.only}"`, USAGE);
 
 console.log(`${flags.with} → ${flags.of || "this checkout"}\n\n${markdownHead(HEAD)}`);

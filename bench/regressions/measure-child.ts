@@ -6,6 +6,7 @@ import type { Product } from "../virtual/product.ts";
 import { loadProduct } from "../virtual/product.ts";
 import { Meter } from "../virtual/storage.ts";
 import { resetTime, run } from "../virtual/time.ts";
+import { LINK_PROGRAMS } from "./link-programs.ts";
 import { OBJECT_PROGRAMS } from "./object-programs.ts";
 import { SATURATED_PROGRAMS } from "./saturated-programs.ts";
 import { STORE_PROGRAMS } from "./store-programs.ts";
@@ -13,7 +14,7 @@ import type { Figures } from "./verdict.ts";
 
 /** Runs the programs on one version of Raft Lite. */
 
-const PROGRAMS = [...STORE_PROGRAMS, ...SATURATED_PROGRAMS, ...OBJECT_PROGRAMS];
+const PROGRAMS = [...STORE_PROGRAMS, ...SATURATED_PROGRAMS, ...OBJECT_PROGRAMS, ...LINK_PROGRAMS];
 
 let product: Product;
 let takeCalls: TakeCalls = async () => [];
@@ -23,7 +24,10 @@ const functions = {
   async load(root: string, countsCalls: boolean): Promise<string[]> {
     if (countsCalls) takeCalls = await countCalls(root);
     product = await loadProduct(root);
-    return PROGRAMS.map(({ name }) => name);
+    const runnable = PROGRAMS.filter(
+      (program) => product.channel !== null || !LINK_PROGRAMS.includes(program),
+    );
+    return runnable.map(({ name }) => name);
   },
 
   async measure(name: string): Promise<Figures> {

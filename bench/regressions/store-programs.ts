@@ -13,7 +13,7 @@ const BULK_PLACES: Readonly<Record<string, Delays>> = {
   "syncs of 200 ms": { syncMs: 200 },
 };
 /** Long enough for keys to expire, and for the nodes to flush their applied changes. */
-const SETTLE_MS = 1500;
+export const SETTLE_MS = 1500;
 /** The second program pauses this long after each put. */
 const NEIGHBOR_PAUSE_MS = 5;
 const TTL_MS = 1000;
@@ -155,7 +155,7 @@ function programOf(
 }
 
 /** Sends small puts, one at a time, until `work` has settled. */
-async function putUntil(work: Promise<unknown>, client: Client): Promise<{ neighborMs: number }> {
+export async function putUntil(work: Promise<unknown>, client: Client): Promise<{ neighborMs: number }> {
   let isSettled = false;
   void Promise.allSettled([work]).then(() => {
     isSettled = true;

@@ -8,6 +8,7 @@ import type { HttpHost } from "../../shared/http/host.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { Host, Transport } from "../../shared/node/ports.ts";
 import type { KeyValueStore } from "../../shared/store/key-value-store.ts";
+import type { SlowLink } from "../../test/support/virtual/slow-link.ts";
 import { VirtualEventLoop } from "./event-loop.ts";
 import type { Product } from "./product.ts";
 import { Meter, meteredStorage } from "./storage.ts";
@@ -129,6 +130,27 @@ export class VirtualCluster {
     return new product.Client(
       { nodes: [address], timeoutMs: CONNECTION_LIMIT_MS },
       { [product.TRANSPORT]: transport },
+    );
+  }
+
+  /** Returns a client that reaches the leader over a channel on `link`. */
+  clientOver(link: SlowLink): Client {
+    const product = this.#product;
+    const { Channels, channelTransport, processClock } = product.channel!;
+    const address = this.#addressOf("Leader");
+    const { node, store } = this.#nodes.get(address)!;
+    const options = {
+      handler: product.createHandler(node, store, { host: { ...product.nodeHttpHost, defer } }),
+      keepAliveMs: CONNECTION_LIMIT_MS,
+      bodyWithinMs: CONNECTION_LIMIT_MS,
+      unread: new product.UnreadAnswers(),
+      uploads: new Uploads(),
+    };
+    const channels = new Channels(options, () => true);
+    Object.assign(processClock, { now, idle: now });
+    return new product.Client(
+      { nodes: [address], timeoutMs: CONNECTION_LIMIT_MS },
+      { [product.TRANSPORT]: channelTransport(link.pool(() => channels)) },
     );
   }
 

@@ -21,6 +21,17 @@ const FILES = [
   "worker/groups/create-raft-groups.ts",
 ];
 
+/** Releases since 0.13 have these. */
+const CHANNEL_FILES = [
+  "ec2-node/client/channel-transport.ts",
+  "ec2-node/http/channels.ts",
+  "ec2-node/peers/send-window.ts",
+];
+
+type ChannelProduct = typeof import("../../ec2-node/client/channel-transport.ts") &
+  typeof import("../../ec2-node/http/channels.ts") &
+  typeof import("../../ec2-node/peers/send-window.ts");
+
 /** The exports of `FILES` in one version of Raft Lite. Releases since 0.10 have all that the benchmarks use. */
 export type Product = typeof import("../../ec2-node/defaults.ts") &
   typeof import("../../ec2-node/http/fast-path-connection.ts") &
@@ -37,6 +48,7 @@ export type Product = typeof import("../../ec2-node/defaults.ts") &
   typeof import("../../shared/release.ts") &
   typeof import("../../shared/storage/sqlite.ts") &
   typeof import("../../shared/store/key-value-store.ts") & {
+    readonly channel: ChannelProduct | null;
     /** Declared by hand, because the real declaration needs the types of the Workers runtime. */
     createRaftGroups(
       base: object,
@@ -46,12 +58,19 @@ export type Product = typeof import("../../ec2-node/defaults.ts") &
 
 export type MemberClass = new (state: object, env: object) => object;
 
-export function isLoadable(root: string): boolean {
-  return FILES.every((file) => existsSync(join(root, file)));
+export function isLoadable(root: string, files: readonly string[] = FILES): boolean {
+  return files.every((file) => existsSync(join(root, file)));
 }
 
 /** Loads the sources below `root`. */
 export async function loadProduct(root: string): Promise<Product> {
-  const modules = await Promise.all(FILES.map((file) => import(pathToFileURL(join(root, file)).href)));
-  return Object.assign({}, ...modules);
+  const load = async (files: readonly string[]) =>
+    Object.assign(
+      {},
+      ...(await Promise.all(files.map((file) => import(pathToFileURL(join(root, file)).href)))),
+    );
+  return {
+    ...(await load(FILES)),
+    channel: isLoadable(root, CHANNEL_FILES) ? await load(CHANNEL_FILES) : null,
+  };
 }

@@ -1,5 +1,6 @@
 import { Scheduler } from "../../sim/cluster/scheduler.ts";
 import { Random } from "../../sim/random.ts";
+import { virtualTimers } from "../../test/support/virtual/timers.ts";
 
 /**
  * Virtual time for a whole process. Importing this file replaces the global timers, clocks and sources of randomness, so
@@ -65,6 +66,8 @@ export function resetTime(): void {
   scheduler = new Scheduler();
   random = new Random(1, "hosts");
   pending.clear();
+  const { setInterval, clearInterval } = virtualTimers({ now, at });
+  Object.assign(globalThis, { setInterval, clearInterval });
   awake = { ms: 0, at: 0 };
 }
 

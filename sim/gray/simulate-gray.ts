@@ -18,7 +18,10 @@ const FAULTS: Readonly<Record<string, GrayFault>> = {
   "gray: slow links": slowDownLinks,
 };
 
-export const mustOccurWithGrayFaults: readonly string[] = Object.keys(FAULTS);
+/** It is not shuffled with the others, on whose order the pinned seeds depend. */
+const SLOW_NODE: [string, GrayFault] = ["gray: slow node", slowDownNode];
+
+export const mustOccurWithGrayFaults: readonly string[] = [...Object.keys(FAULTS), SLOW_NODE[0]];
 
 /** The longest time without a commit while large messages are lost. */
 const LOSS_BOUND_MS = 10_000;
@@ -42,7 +45,7 @@ export async function simulateGray(
   network.sendsReceipts = true;
   let violation: Violation | null = null;
   try {
-    for (const [name, inject] of random.shuffle(Object.entries(FAULTS))) {
+    for (const [name, inject] of [...random.shuffle(Object.entries(FAULTS)), SLOW_NODE]) {
       await cluster.catchUp();
       await cluster.idle(random.between(500, 1000));
       const victim = (random.chance(0.8) ? cluster.leader : undefined) ?? random.pick(machines);
@@ -78,6 +81,16 @@ async function hangDisk(cluster: ScriptedCluster, victim: SimulatedMachine): Pro
   victim.stallDisk();
   await keepWriting(cluster, 10, FAILOVER_BOUND_MS);
   victim.unstallDisk();
+}
+
+async function slowDownNode(
+  cluster: ScriptedCluster,
+  victim: SimulatedMachine,
+  random: Random,
+): Promise<void> {
+  victim.diskSlowdown = random.between(20, 200);
+  await keepWriting(cluster, 10, FAILOVER_BOUND_MS);
+  victim.diskSlowdown = 1;
 }
 
 async function cutOffFromPeers(cluster: ScriptedCluster, victim: SimulatedMachine): Promise<void> {
