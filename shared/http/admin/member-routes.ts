@@ -1,6 +1,6 @@
 import { checkedCallOf } from "../call.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
-import { checkWrite, PATH_ONLY, TRANSFER } from "../kv/known-names.ts";
+import { checkBodiless, checkWrite, PATH_ONLY, TRANSFER } from "../kv/known-names.ts";
 import { badParameter, requestOptions } from "../parameters.ts";
 import { jsonReply } from "../reply.ts";
 
@@ -18,6 +18,7 @@ export function removeMemberRoute(context: RouteContext): RouteHandler {
 export function transferRoute({ node, host, audit }: RouteContext): RouteHandler {
   return async (request) => {
     checkWrite(request, TRANSFER);
+    await checkBodiless(host, request, TRANSFER);
     checkedCallOf(request.parameters, request.headers);
     // To ignore `?ID=B` would move leadership to any voter.
     const ids = [...request.parameters].filter(([name]) => name.toLowerCase() === "id");
@@ -33,6 +34,7 @@ export function transferRoute({ node, host, audit }: RouteContext): RouteHandler
 async function answer({ node, host, audit }: RouteContext, request: RoutedRequest, remove: string | null) {
   if (remove !== null) {
     checkWrite(request, PATH_ONLY);
+    await checkBodiless(host, request, PATH_ONLY);
     checkedCallOf(request.parameters, request.headers);
   }
   const members = node.members(remove, requestOptions(request).timeoutMs);

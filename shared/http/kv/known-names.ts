@@ -1,8 +1,13 @@
 import { SENT_KEY } from "../../protocol/key-target.ts";
+import { fieldsOf, parseJson } from "../../util/json.ts";
 import { checkScope, SCOPE_PARAMETERS } from "../consul/scope.ts";
 import type { RoutedRequest } from "../context.ts";
+import type { HttpHost } from "../host.ts";
 import { httpError } from "../http-error.ts";
+import { badField } from "../json.ts";
+import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "../limits.ts";
 import { badParameter } from "../parameters.ts";
+import type { HttpRequest } from "../request.ts";
 import { badExpiry, EXPIRY_ADVICE } from "./expiry.ts";
 
 /** The parameters that each built-in write accepts. Any other may ask for a condition, an expiry or a preview, so it is refused. */
@@ -111,6 +116,31 @@ export function checkWrite(
     const shown = name.slice(0, 40);
     throw badParameter(shown, `unknown parameter ${JSON.stringify(shown)}: ${advice}`);
   }
+}
+
+/**
+ * For a write that takes no body: rejects a body with a field, such as `{"cas":5}` or curl's `-d cas=5`. Any other body passes,
+ * because Consul's clients send `{}` or `null`. Returns a promise only if there is a body to read.
+ */
+export function checkBodiless(
+  host: HttpHost,
+  request: HttpRequest,
+  { advice }: WriteForm,
+): Promise<void> | undefined {
+  const mayHaveField =
+    request.headers.get("content-length") === null
+      ? (host.isChunked?.(request) ?? request.body !== null)
+      : checkContentLength(request, CLIENT_BODY_LIMIT_BYTES) > "{}".length;
+  if (!mayHaveField) return undefined;
+  return Promise.resolve(host.readBody(request, CLIENT_BODY_LIMIT_BYTES)).then((body) => {
+    const name = firstFieldOf(new TextDecoder().decode(body));
+    if (name !== undefined) throw badField(unknownField(name, `${advice}; send no body`));
+  });
+}
+
+function firstFieldOf(body: string): string | undefined {
+  if (!/^\s*\{/.test(body)) return /^[\w-]+(?==.)/s.exec(body)?.[0];
+  return Object.entries(fieldsOf(parseJson(body))).find(([, value]) => value !== null)?.[0];
 }
 
 export function unknownField(name: string, advice: string): string {

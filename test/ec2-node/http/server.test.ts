@@ -259,11 +259,24 @@ describe("invalid bytes after a request", () => {
     },
   );
 
+  test("a delete refuses a field in a chunked body", async () => {
+    const client = new RawClient((await serve()).port);
+    client.send(
+      "DELETE /v1/kv/x HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n5\r\ncas=5\r\n0\r\n\r\n",
+    );
+    expect(await client.receive(/"code"/)).toMatch(/^HTTP\/1\.1 400 /);
+    client.socket.destroy();
+  });
+
   test("a write that does not wait for its body gets its own response if that body is invalid", async () => {
-    const result = { ok: true, results: [{ ok: true, ModifyIndex: 7 }] };
-    const execute = () => nextTurn({ index: 7, ordinal: 0, term: 3, leader: "A", result });
-    const client = new RawClient((await serve(fakeNode({ execute }))).port);
-    client.send("DELETE /v1/kv/x HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\nnonsense\r\n");
+    const server = await listen({
+      host: "127.0.0.1",
+      port: 0,
+      handler: () => nextTurn(new Response("true")),
+    });
+    servers.push(server);
+    const client = new RawClient(server.port);
+    client.send("DELETE /orders/1 HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\nnonsense\r\n");
     expect(await client.receive(/\r\n\r\n/)).toMatch(/^HTTP\/1\.1 200 /);
     client.socket.destroy();
   });

@@ -48,10 +48,12 @@ it("a group's deletion takes a key in the Idempotency-Key header", async () => {
   expect(await stage.get("key")).toBe("1");
 });
 
-it("a group's deletion refuses an unknown parameter", async () => {
+it("a group's deletion refuses an unknown parameter or field", async () => {
   const stage = new Stage();
   await stage.put("key", "1");
   expect(problemOf(await stage.ask("/g/room?dry-run", { method: "DELETE" }))).toBe("400 bad-parameter");
+  const withField = { method: "DELETE", body: "dry-run=1" };
+  expect(problemOf(await stage.ask("/g/room", withField))).toBe("400 bad-field");
   expect(await stage.get("key")).toBe("1");
 });
 

@@ -77,6 +77,18 @@ describe.each(FACES)("names in requests for keys over %s", (_name, open) => {
     },
   );
 
+  test("a delete refuses a field in its body, and accepts a body without one", async () => {
+    for (const body of ['{"cas":5}', ' {"ns":null,"cas":0}', "cas=5"])
+      await expectRefused(
+        naming("bad-field", '"cas": a delete accepts ?cas=INDEX'),
+        "DELETE",
+        "/v1/kv/a",
+        body,
+      );
+    for (const body of ["{}", "null", '{"ns":null}', "text"])
+      expect(await send("DELETE", "/v1/kv/a", body), body).toMatchObject({ status: 200 });
+  });
+
   test("a value in the query is directed to the body", async () => {
     await expectRefused(naming("bad-parameter", "request body"), "PUT", "/v1/kv/a?value=1");
   });
@@ -146,6 +158,10 @@ test("transactions, sessions and member changes refuse unknown names, and change
     ["dry-run", "PUT", `session/destroy/${session}?dry-run`],
     ["dry-run", "DELETE", "members/B?dry-run"],
     ["to", "POST", "operator/raft/transfer-leader?to=B"],
+    ["TTL", "PUT", `session/renew/${session}`, { TTL: "1h" }],
+    ["DryRun", "PUT", `session/destroy/${session}`, { DryRun: true }],
+    ["dryRun", "DELETE", "members/B", { dryRun: true }],
+    ["member", "POST", "operator/raft/transfer-leader", { member: "B" }],
   ];
   for (const [name, ...request] of requests)
     expect(await api.call(...request), request[1]).toMatchObject({

@@ -82,6 +82,9 @@ function expectDelete(
   query.expireInMs(false);
   const [recurse, cas] = [query.flag("recurse"), query.number("cas")];
   if (recurse && cas !== null) query.wrong();
+  // The generated bodies of a delete are values, in which a field can occur only as in a form.
+  if (/^[\w-]+=./s.test(new TextDecoder().decode(request.body ?? undefined)))
+    query.faults.push(fault(400, "bad-field"));
   const timeoutMs = query.timeoutMs();
   const { key, faults } = readKey(encodedKey, recurse);
   const all = [...query.faults, ...faults, ...forwardFaults(request, at)];
