@@ -10,8 +10,7 @@ import type { TableRows } from "../../storage/table-rows.ts";
 import type { BodyParts } from "../../storage/trimmed-entry.ts";
 import { trim } from "../../storage/trimmed-entry.ts";
 import { SESSION_TABLES } from "../dedup/command-dedup.ts";
-import type { LogTail } from "../log/log-tail.ts";
-import { logChangedError } from "../log/log-tail.ts";
+import { LogTail, logChangedError } from "../log/log-tail.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import type { CurrentState, ObjectKind, StoreKind } from "../state-machine/kind.ts";
 import { kindOf } from "../state-machine/kind.ts";
@@ -108,7 +107,8 @@ function* applyingTail(source: CurrentSource, last: LogIndex): Generator<Uint8Ar
     throw new RaftLiteError("no-copy", message, { status: 501 });
   }
   const kind = kindOf(machine) as CurrentSource["kind"];
-  yield* readCurrentBackup({ ...source, applier, kind });
+  // In the node's own tail, a leader may already have replaced the stored entries that were applied here.
+  yield* readCurrentBackup({ storage, log, tail: new LogTail(log), applier, kind });
 }
 
 /** Yields the entries up to `upTo` that compaction would keep, with the commands trimmed to their current values. */

@@ -22,7 +22,8 @@ export function* openingApplier(
   };
   const applier = new Applier(storage, stateMachine, log, new LogTail(log), {
     fail,
-    cannotStore: fail,
+    // As in a running node, the log then keeps the state.
+    cannotStore: () => undefined,
     cannotCopy: fail,
   });
   yield* applier.opening(true);

@@ -1,9 +1,15 @@
 import { describe, expect, test } from "vitest";
 import type { Backup } from "../../../../shared/node/api.ts";
+import { LogTail } from "../../../../shared/node/log/log-tail.ts";
+import { readBackupWithTail } from "../../../../shared/node/snapshots/current-backup.ts";
+import { openApplier } from "../../../../shared/node/snapshots/offline.ts";
+import type { StoreKind } from "../../../../shared/node/state-machine/kind.ts";
+import { kindOf } from "../../../../shared/node/state-machine/kind.ts";
 import type { StateCopy, StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
 import { defineStateMachine } from "../../../../shared/programs/define-state-machine.ts";
 import { defineObject } from "../../../../shared/programs/objects/define-object.ts";
 import { DELETION_SCHEMA } from "../../../../shared/storage/deletion.ts";
+import { LogStore } from "../../../../shared/storage/log-store.ts";
 import type { DurableStorage } from "../../../../shared/storage/port.ts";
 import type { Operation } from "../../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
@@ -127,6 +133,20 @@ describe("a backup of the store", () => {
     expect(node.fatal).toBeNull();
   });
 
+  test("without a majority ignores entries that replace its own, but are not stored yet", async () => {
+    const world = await cluster();
+    const { storage } = await strand(world, "SET a=mine");
+    const log = LogStore.read(storage);
+    const store = new KeyValueStore();
+    const applier = openApplier(storage, log, store);
+    const tail = new LogTail(log);
+    const backup = readBackupWithTail({ storage, log, tail, applier, kind: kindOf(store) as StoreKind });
+    const [own] = tail.read(log.lastIndex, log.lastIndex, 0);
+    const data = { ...own!.data, bytes: store.acceptText("SET b=else") };
+    tail.stage({ ...own!, term: own!.term + 1, data }, 0);
+    expect(dump(await restored(world, [...backup]))).toMatchObject([{ key: "a", value: "mine" }]);
+  });
+
   test("without a majority never applies a group's deletion to the node's storage", async () => {
     const world = await cluster();
     await run(world, "SET a=kept");
@@ -243,6 +263,29 @@ describe("a backup of an object", () => {
     const parts = partsOf(await begin(world, node, true));
     expect(oldIn(parts)).toEqual([]);
     expect(await restoredCards(world, parts)).toEqual(["last", "after"]);
+  });
+
+  test("without a majority fails, and the node goes on, if the state of `legacy` cannot be stored", {
+    tags: "long",
+  }, async () => {
+    class Pile {
+      size = 0;
+    }
+    const piles = {
+      initial: () => ({ pile: new Pile() }),
+      commands: { add: ({ pile }: { pile: Pile }, text: string) => (pile.size += text.length) },
+    };
+    const legacy = defineStateMachine(piles);
+    const world = await running(() => legacy.create());
+    // Enough for a snapshot to be due.
+    await world.answer(world.leader.execute(`add "${"a".repeat(400_000)}"`));
+    const node = await strand(world, 'add "last"');
+    node.crash();
+    node.program = () => defineObject({ initial, commands, legacy }).create();
+    await node.start();
+    const backup = begin(world, node, true).then(partsOf);
+    await expect(backup).rejects.toMatchObject({ code: "no-copy" });
+    expect(node.fatal).toBeNull();
   });
 
   test.for([true, false])("keeps data that is not converted yet, with `legacy`: %s", async (hasLegacy) => {
