@@ -122,7 +122,9 @@ async function examine(open: OpenParts): Promise<{ machine: StateMachine | null;
     else if (frame.kind === "end") end = frame.end;
   }
   const { clusterId, tables } = end!;
-  if (hasKeys(end!) && tables.every(isBuiltIn)) return { machine: new KeyValueStore(), clusterId };
+  // The store stands in for a subclass or a wrapper too, which may have raised the state machine's version.
+  if (hasKeys(end!) && tables.every(isBuiltIn))
+    return { machine: Object.assign(new KeyValueStore(), { version: Number.MAX_SAFE_INTEGER }), clusterId };
   // An object's log holds changes, and applying them runs none of the user's code.
   const machine = isObject ? defineObject({ initial: () => ({}), commands: {} }).create() : null;
   return { machine, clusterId };

@@ -19,6 +19,8 @@ import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { createClient } from "../../../exports/client.ts";
 import { defineStateMachine } from "../../../exports/main.ts";
+import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
+import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 
 describe("a backup of the store", { tags: "long" }, () => {
   const options = { replace: false };
@@ -129,6 +131,24 @@ describe("a backup of the store", { tags: "long" }, () => {
       message: expect.stringMatching(/deleted values.*set TMPDIR/),
     });
     expect(existsSync(join(root, "failed"))).toBe(false);
+  });
+
+  test("of a wrapper class succeeds at a later version of the wrapper", async () => {
+    const store = new KeyValueStore();
+    const stateMachine: StateMachine = {
+      version: 2,
+      since: () => 2,
+      open: (storage, applied) => store.open(storage, applied),
+      apply: (entry) => store.apply(entry),
+      flush: () => store.flush(),
+      copy: () => store.copy(),
+      acceptText: (text) => store.acceptText(text),
+      describe: (schema, bytes) => store.describe(schema, bytes),
+    };
+    await using other = await startNode({ id: "A", port: 0, dataDir: join(root, "wrapper"), stateMachine });
+    await other.execute("SET a=1");
+    const summary = await writeCompactBackup(pipeTo("wrapped"), () => fetchBackup(other.url, null), options);
+    expect(summary.keys).toBe(1);
   });
 
   test("of another state machine succeeds without temporary space", async () => {
