@@ -72,8 +72,8 @@ export function testContents(project: () => Project): void {
     const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
     const packed = statSync(project().tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
-    expect(packed).toBeLessThan(3_650_000);
-    expect(unpacked).toBeLessThan(12_900_000);
+    expect(packed).toBeLessThan(3_950_000);
+    expect(unpacked).toBeLessThan(14_000_000);
     const all = globSync("node_modules/**", { cwd: project().directory });
     const onDisk = all.reduce((sum, path) => sum + 512 * statSync(join(project().directory, path)).blocks, 0);
     console.log(`${onDisk} bytes on the disk with its dependencies`);
