@@ -94,7 +94,11 @@ function* applyingTail(source: CurrentSource, last: LogIndex): Generator<Uint8Ar
   const { storage, log } = source;
   // Applying a group's deletion would erase the node's storage.
   if (storage.sql.exec(FIND_DELETION, source.applier.applied, DELETION_SCHEMA).toArray().length > 0)
-    throw new RaftLiteError("no-copy", "this member's log holds a deletion of the group", { status: 501 });
+    throw new RaftLiteError(
+      "no-copy",
+      "this member's log holds a deletion of the group that a majority must decide first",
+      { status: 501 },
+    );
   const machine = source.kind.fork();
   const opening = openingApplier(storage, log, machine);
   let step = opening.next();
