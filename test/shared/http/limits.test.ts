@@ -12,8 +12,8 @@ const RAFT_LIMIT = 16 * 1_048_576;
 
 /** Returns a valid command body, padded to exactly `size` bytes. */
 function paddedCommand(size: number): Uint8Array<ArrayBuffer> {
-  const [head, tail] = ['{"cmd":"SET x=5","pad":"', '"}'];
-  return Uint8Array.from(Buffer.from(head + "p".repeat(size - head.length - tail.length) + tail));
+  const [head, tail] = ['{"cmd":"SET x=5"', "}"];
+  return Uint8Array.from(Buffer.from(head + " ".repeat(size - head.length - tail.length) + tail));
 }
 
 /** Wraps `bytes` in a stream, so that they are sent in chunks without Content-Length. */

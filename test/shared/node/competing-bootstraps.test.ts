@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import { LogStore } from "../../../shared/storage/log-store.ts";
+import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import { withoutChecksum } from "../../support/virtual/by-hand.ts";
 import type { Machine } from "../../support/virtual/machine.ts";
 import { addressOf } from "../../support/virtual/machine.ts";
@@ -40,6 +41,8 @@ function bootstrap(world: World, machine: Machine, members: string, term: number
 /** Writes an uncommitted first entry and a command. A leader of release 0.1 accepts commands before its first entry commits. */
 function foundWithCommand(world: World, machine: Machine, members: string): void {
   const log = bootstrap(world, machine, members, 1);
+  // Every release creates the store's tables when it starts.
+  new KeyValueStore().open(machine.storage, 0);
   const bytes = new TextEncoder().encode("SET x=0");
   const data = { time: 1, origin: { node: "A", boot: 1, sequence: 1, floor: 1 }, schema: TEXT_SCHEMA, bytes };
   machine.storage.transactionSync(() =>
