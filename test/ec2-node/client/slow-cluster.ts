@@ -82,6 +82,7 @@ export async function slowCluster({
     requests,
     send,
     wall,
+    transport,
     client: clientOver(transport, { nodes }),
     other: new Client({ nodes, fetch: send }),
     count: (text: string): number => requests.filter(({ target }) => target.includes(text)).length,

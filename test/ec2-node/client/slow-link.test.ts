@@ -1,5 +1,8 @@
 import { describe, expect, test, vi } from "vitest";
+import { createCaller } from "../../../shared/client/caller.ts";
+import { listCall } from "../../../shared/client/calls/reads.ts";
 import type { Client } from "../../../shared/client/client.ts";
+import { perform } from "../../../shared/client/transport/perform.ts";
 import { pause } from "../../shared/client/lock/support.ts";
 import { seeds } from "../../support/seed.ts";
 import { checkMix } from "./random-mix.ts";
@@ -154,6 +157,23 @@ test.each([
     expect([onRetry.mock.calls.length, lock.lost.aborted]).toEqual([0, false]);
   },
 );
+
+test.each([
+  ["leaves it unanswered", 60_000],
+  ["has no majority", 0],
+])("a long read times out beside other transfers, if its node %s", { tags: "long" }, async (_name, ms) => {
+  const { client, finish, faults, nodes, transport, world } = await slowCluster({ ids: ABC });
+  await finish(client.put("value", "v".repeat(10_000)));
+  faults.delayMs = (target) => (target.includes("/rows") ? ms : 0);
+  if (ms === 0) for (const machine of world.machines.slice(1)) machine.crash();
+  const caller = { ...createCaller({ nodes: nodes.slice(0, 1), timeoutMs: 2_000 }), transport };
+  let error: unknown;
+  const stale = { ...listCall("value", true), ask: caller.nodes.all[0]! };
+  await finish(perform(caller, stale));
+  perform(caller, { ...listCall("rows/"), isLong: true }).catch((thrown: unknown) => (error = thrown));
+  for (const end = performance.now() + 2_100; performance.now() < end;) await finish(perform(caller, stale));
+  expect(error).toMatchObject({ outcome: "none" });
+});
 
 describe("a second attempt", () => {
   test("does not start while a slow node keeps its channel alive", async () => {

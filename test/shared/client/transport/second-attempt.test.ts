@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { createCaller } from "../../../../shared/client/caller.ts";
 import { sleep } from "../../../../shared/client/deadline.ts";
 import { SessionRenewal, stopwatch } from "../../../../shared/client/session/renewal.ts";
+import { renewSession } from "../../../../shared/client/session/session.ts";
 import { SessionClient } from "../../../../shared/client/session/session-client.ts";
 import type { Script, Seen } from "../support.ts";
 import {
@@ -130,6 +131,15 @@ test.each([
     await pass(1);
   },
 );
+
+test.each([
+  ["first", [after(3_000, problem(403, "forbidden")), after(2_000, renewed)]],
+  ["second", [after(4_000, renewed), problem(403, "forbidden")]],
+])("a renewal stays open although its %s attempt is refused", async (_name, scripts) => {
+  const { network } = scripted(inTurn(...scripts));
+  const caller = createCaller({ nodes: [A], fetch: network.fetch, timeoutMs: 3_333 });
+  expect(await success(renewSession(caller, "s", new AbortController().signal, 6_600))).not.toBeNull();
+});
 
 test("a watch takes a slow first answer, and stays with the node that has answered first", async () => {
   const store = new OneKey();
