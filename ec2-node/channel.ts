@@ -47,6 +47,8 @@ const SHORT_EXTRA_BYTES = 16 << 10;
 const EARLY_WRITE_BYTES = 16 << 10;
 /** The send window's first estimate, which the first receipt corrects. */
 const MAX_ROUND_TRIP_MS = 1_000;
+/** Bounds the memory for an end that sends no receipts. A full window has far fewer marks on their way. */
+const MAX_MARKS = 4_096;
 const NOTHING: Buffer = Buffer.alloc(0);
 const RESOLVED = Promise.resolve();
 
@@ -267,6 +269,7 @@ export class Channel {
 
   #markIfDue(): void {
     if (this.sentBytes + this.#output.length - this.#markedBytes < this.#pieceBytes) return;
+    if (this.#marks.length >= MAX_MARKS) return;
     this.#output += MARK;
     this.#markedBytes = this.#window.count(this.sentBytes + this.#output.length - this.#markedBytes);
     this.#marks.push(this.#markedBytes);

@@ -50,6 +50,8 @@ const MAX_CALLS_BYTES = 64 << 20;
 const CALL_BYTES = 1 << 10;
 /** The same for all channels of a port. Beyond it, only channels with less than an equal share get new calls. */
 const MAX_PORT_CALLS_BYTES = 128 << 20;
+/** Renewals and probes may exceed both limits by this much, so that a program's watches cannot cost it its locks. */
+const URGENT_EXTRA_BYTES = 4 << 20;
 /** An estimate for the streamed result of a write, which holds its rows until they are sent. */
 const STREAMED_RESULT_BYTES = 512 << 10;
 /** After this many frames, other connections and the node's own work get a turn. */
@@ -196,7 +198,7 @@ export class NodeEnd implements ResponseReader {
     this.#calls.set(id, call);
     this.#count(call.bytes);
     if (line === undefined) this.#refuse(call, httpError(400, "bad-url", "invalid method or path"));
-    else if (this.#isFull(method, target)) {
+    else if (this.#isFull(method, target, head)) {
       const message = "too many calls are open on this connection: try again soon";
       this.#refuse(call, httpError(429, "overloaded", message, { outcome: "none" }));
     } else {
@@ -220,14 +222,16 @@ export class NodeEnd implements ResponseReader {
     this.#port.callsBytes += bytes;
   }
 
-  #isFull(method: string, target: string): boolean {
+  #isFull(method: string, target: string, head: string): boolean {
     const { callsBytes, channels } = this.#port;
-    if (callsBytes > MAX_PORT_CALLS_BYTES && this.#callsBytes > MAX_PORT_CALLS_BYTES / channels.size)
-      return true;
     // These writes can have long results, which cannot be refused afterwards.
     const mayBeLongWrite = method === "POST" || target.startsWith("/v1/txn");
     const resultsBytes = this.#unsentBytes + this.#streamedResults * STREAMED_RESULT_BYTES;
-    return this.#callsBytes + (mayBeLongWrite ? resultsBytes : 0) > MAX_CALLS_BYTES;
+    const excessBytes = Math.max(
+      this.#callsBytes + (mayBeLongWrite ? resultsBytes : 0) - MAX_CALLS_BYTES,
+      this.#callsBytes > MAX_PORT_CALLS_BYTES / channels.size ? callsBytes - MAX_PORT_CALLS_BYTES : 0,
+    );
+    return excessBytes > 0 && (excessBytes > URGENT_EXTRA_BYTES || !head.includes("\npriority: u=0"));
   }
 
   #handle(call: ServedCall, request: FastPathRequest): void {

@@ -1,6 +1,8 @@
+import type { Socket } from "node:net";
+import { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { CANCEL, LAST, MORE } from "../../../ec2-node/channel.ts";
+import { CANCEL, Channel, LAST, MORE } from "../../../ec2-node/channel.ts";
 import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
 import type { ListenOptions } from "../../../ec2-node/http/server.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
@@ -317,6 +319,40 @@ describe("a node's memory is bounded", { tags: "long" }, () => {
     expect(running).toBeLessThan(65_536);
     expect(mostInTurn).toBeLessThan(5_000);
   });
+});
+
+test("a channel that is full of blocking reads still takes renewals, up to a limit", {
+  tags: "long",
+}, async () => {
+  const { socket, response } = await openWith(({ method }) =>
+    method === "PUT" ? Promise.resolve(respond("renewed")) : new Promise(() => undefined),
+  );
+  const reads = (first: number, count: number, header = ""): Buffer[] =>
+    Array.from({ length: count }, (_, at) =>
+      frame(first + at, LAST, `GET /v1/kv/${"k".repeat(15_000)}?index=2${header}`),
+    );
+  const urgent = "\npriority: u=0";
+  socket.write(Buffer.concat([...reads(1, 2_200), frame(2_201, LAST, `PUT /v1/session/renew/s${urgent}`)]));
+  expect([(await response(2_200)).status, (await response(2_201)).status]).toEqual([429, 200]);
+  socket.write(Buffer.concat(reads(2_202, 200, urgent)));
+  expect((await response(2_401)).status).toBe(429);
+});
+
+test("a channel remembers only so many marks that get no receipt", { tags: "long" }, async () => {
+  let marks = 0;
+  const socket = new Duplex({
+    read: () => undefined,
+    write(bytes: Buffer, _encoding, done) {
+      marks += bytes.filter((byte) => byte === ".".charCodeAt(0)).length;
+      done();
+    },
+  });
+  const self = () => socket;
+  const unanswered = Object.assign(socket, { setNoDelay: self, setTimeout: self }) as Duplex as Socket;
+  const channel = new Channel(unanswered, Buffer.alloc(0), () => undefined);
+  for (let at = 0; at < 6_000; at++) channel.send(1, LAST, "h".repeat(6_000), "", 0);
+  await sleep(0);
+  expect(marks).toBe(4_096);
 });
 
 test("a closing server answers its channels' open calls, and then closes them", async () => {
