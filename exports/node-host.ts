@@ -4,7 +4,7 @@
  * @module raft-lite/node-host
  */
 
-export type { HostedNode } from "../ec2-node/start-node.ts";
+export type { HostedNode } from "../ec2-node/hosted-node.ts";
 export { startNode } from "../ec2-node/start-node.ts";
 export type { StartNodeOptions } from "../ec2-node/start-node-options.ts";
 export type { TlsSettings } from "../ec2-node/tls/settings.ts";
