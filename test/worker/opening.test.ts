@@ -2,6 +2,7 @@ import { runInDurableObject } from "cloudflare:test";
 import { afterEach, expect, it, vi } from "vitest";
 import type { NodeStatus } from "../../shared/node/api.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
+import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import type { RaftObject } from "../../worker/durable-object/create-raft-object.ts";
 import { createRaftObject } from "../../worker/durable-object/create-raft-object.ts";
 import { command } from "../shared/storage/entries.ts";
@@ -17,6 +18,7 @@ afterEach(() => vi.restoreAllMocks());
 function withLongLog(name: string, check: (status: () => Promise<Response>, turns: number) => Promise<void>) {
   return runInDurableObject(testEnv.PLAIN.getByName(name), async (_, { id, storage }) => {
     const log = LogStore.open(storage, { id: name, mintStoreId: () => "a1" });
+    new KeyValueStore().open(storage, 0);
     storage.transactionSync(() => log.saveHardState({ term: 1, votedFor: null }));
     for (let first = 1; first <= ENTRIES; first += 500) {
       const some = Array.from({ length: 500 }, (_, at) => command(first + at, 1));

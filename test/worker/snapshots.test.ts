@@ -33,7 +33,7 @@ function fill(storage: DurableStorage, id: string, count: number) {
     const data = { time: 0, origin: null, schema: TEXT_SCHEMA, bytes };
     return { index: at + 1, term: 1, kind: "command", size: bytes.length, data };
   });
-  const first = openLog(storage, id);
+  const first = open(storage, id).log;
   storage.transactionSync(() => {
     first.saveHardState({ term: 1, votedFor: id });
     first.append(entries);
