@@ -86,7 +86,10 @@ describe.for(["leader", "follower"] as const)("at a %s", (role) => {
       [() => ["PUT", "/v1/kv/code/ann?cas=0&expire-in=1h", 1], /^true/],
       [(index) => ["PUT", `/v1/kv/code/ann?cas=${index}`, 1], /^false/],
       [() => ["DELETE", "/v1/kv/code/ann?cas=1"], /^true/],
-      [(cas) => ["POST", "/v1/kv", { ops: [{ delete: "x" }, { delete: "code/ann", cas }] }], /Index":0,"code":"cas-failed"}]/],
+      [
+        (cas) => ["POST", "/v1/kv", { ops: [{ delete: "x" }, { delete: "code/ann", cas }] }],
+        /Index":0,"code":"cas-failed"}]/,
+      ],
       [(cas) => ["POST", "/v1/kv", { ops: [{ put: "code/ann", value: "", cas }] }], /cas-failed/],
       [(Index) => txn(SET, { Verb: "check-index", Key: "code/ann", Index }), /doesn't exist/],
       [() => txn(SET, { Verb: "check-not-exists", Key: "code/ann" }), /"Errors":null/],
