@@ -10,7 +10,10 @@ export const DOUBTS = {
   skipped: "Checks were skipped while the machine was overloaded. Rerun the lab when it is less busy.",
 } as const;
 
-/** Ends the summary of a run that would have passed without its doubt. */
+/**
+ * Ends the summary of a run that would have passed without its doubt.
+ * @internal for tests
+ */
 export const WITHHELD_PASS = " Nothing failed, but the program cannot be judged: load may have hidden a bug.";
 
 /** Adds a doubt to a result. A pass in doubt becomes `not judged`, because a skipped check can hide a bug. */
