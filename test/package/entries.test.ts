@@ -63,7 +63,7 @@ describe("an entry point imports only the modules that it needs", () => {
 
   test("raft-lite/client/node needs no package, and no server code", () => {
     const loaded = load(files["raft-lite/client/node"]!);
-    expect(loaded.others).toEqual(["node:crypto", "node:perf_hooks", "node:timers"]);
+    expect(loaded.others).toEqual(["node:crypto", "node:dns", "node:perf_hooks", "node:timers"]);
     expect(loaded.files.filter((file) => /\/(node|http|raft|store)\//.test(file))).toEqual([]);
   });
 
