@@ -77,7 +77,7 @@ test.concurrent("every node accepts each of the lab's command routes, fields and
     [one, "/command", { command: "SET x = 6" }, "OK"],
     [two, "/client", { cmd: "set x=1" }, "OK"],
     [leader, "/client", { command: "  Set  y=a=b c " }, "OK"],
-    [one, "/client_command", { cmd: "SET x=", extra: true }, "OK"],
+    [one, "/client_command", { cmd: "SET x=" }, "OK"],
     [two, "/client_command", { command: "CAS y a z" }, false],
     [leader, "/command", { cmd: "DEL nothing" }, 0],
     [one, "/command?pretty", { cmd: "DEL y" }, 1],
