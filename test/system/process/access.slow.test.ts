@@ -162,8 +162,10 @@ describe.each([
       expect(await put({ origin: ORIGIN })).toBe(200);
       expect(await put({ origin: "https://other.example" })).toBe(403);
       expect(await put({ "sec-fetch-site": "cross-site" })).toBe(403);
-      expect(await put({ host: HOST_NAME, "accept-language": "en" })).toBe(200);
-      expect(await put({ host: "other.example", "accept-language": "en" })).toBe(403);
+      // A token passes under any host name, so only a request without one shows which names are known.
+      const under = (host: string) => status("GET", `${url}/status`, { host, "accept-language": "en" });
+      expect([await under(HOST_NAME), await under("other.example")]).toEqual([401, 403]);
+      expect(await put({ host: "other.example", "accept-language": "en" })).toBe(200);
     }
     expect(await status("POST", `${peers}/raft`, { ...bearer(SECRET), origin: ORIGIN })).toBe(403);
   });

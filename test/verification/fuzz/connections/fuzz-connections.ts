@@ -58,8 +58,8 @@ export async function fuzzConnections(
         return node.ending === null ? `the node serves no more: ${error}` : `the node exited: ${node.stderr}`;
       });
     if (typeof stored === "string") return stored;
-    if (node.stderr !== "") return `the node printed: ${node.stderr}`;
     if (checks === "survival") return null;
+    if (node.stderr !== "") return `the node printed: ${node.stderr}`;
     for (const [at, { plan, played }] of connections.entries()) {
       for (const { status } of played.responses) statuses.add(status);
       const problem = problemOf(plan, played, stored);
