@@ -111,7 +111,12 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
     }
     const current = partial.values.charCodeAt(step.place);
     if (step.type === "delete" && current === ABSENT) {
-      return result === undefined || (result.ok && fits(result.changed, false)) ? [partial] : [];
+      const maySucceed = result === undefined || (result.ok && fits(result.changed, false));
+      const mayFail = result === undefined || (!result.ok && this.#hasIndex(current, result.index));
+      return [
+        ...(maySucceed && step.ifAbsent !== "fails" ? [partial] : []),
+        ...(mayFail && step.ifAbsent !== "succeeds" ? [{ ...partial, refused: true }] : []),
+      ];
     }
     const holds = this.#holds(current, step.on);
     const outcomes: PartialState[] = [];

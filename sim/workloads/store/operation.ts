@@ -13,6 +13,11 @@ export interface WriteOperation {
   /** If true, the whole write is rolled back when one of its puts or deletes is rejected. */
   readonly atomic: boolean;
   readonly steps: readonly WriteStep[];
+  /**
+   * What a delete with an `index` above 0 does if its key is absent. It succeeds in the store, and fails in POST /v1/kv. With
+   * "either", the request may have reached a node of 0.13, where it succeeds there too.
+   */
+  readonly ifAbsent?: "fails" | "either";
 }
 
 export type WriteStep =
@@ -23,7 +28,7 @@ export type WriteStep =
 
 /**
  * The condition of a put or delete. With `value`, the key must have that value. With `index`, the key must have that
- * ModifyIndex, where 0 means absent. Deleting an absent key always succeeds.
+ * ModifyIndex, where 0 means absent. Deleting an absent key succeeds, except as `ifAbsent` says.
  */
 export type Condition = null | { readonly value: string } | { readonly index: number };
 

@@ -26,7 +26,12 @@ export interface PreparedWrite {
 
 export type PreparedStep =
   | { readonly type: "put"; readonly place: number; readonly value: number; readonly on: PreparedCondition }
-  | { readonly type: "delete"; readonly place: number; readonly on: PreparedCondition }
+  | {
+      readonly type: "delete";
+      readonly place: number;
+      readonly on: PreparedCondition;
+      readonly ifAbsent: "succeeds" | "fails" | "either";
+    }
   | { readonly type: "delete-under"; readonly places: readonly number[] };
 
 export type PreparedCondition = null | { readonly value: number } | { readonly index: number };
@@ -91,10 +96,10 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
     const output = answer ?? undefined;
     const returnedAt = answer === null ? Number.POSITIVE_INFINITY : endedAt;
     if (isWrite(call)) {
-      const { atomic, steps } = call.operation;
+      const { atomic, steps, ifAbsent } = call.operation;
       const rank = ranks.get(call) ?? null;
       const isHidden = answer === null && rank === null;
-      const preparedSteps = steps.map((step) => prepareStep(step, isHidden));
+      const preparedSteps = steps.map((step) => prepareStep(step, isHidden, ifAbsent));
       const input = { type: "write", atomic, steps: preparedSteps, rank } as const;
       const after = rank === null ? [] : (ofRank.get(rank) ?? []);
       return { input, output, invokedAt, returnedAt, after };
@@ -115,12 +120,15 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
     return { input: { type: "read", seen, upTo }, output, invokedAt: since, returnedAt };
   }
 
-  function prepareStep(step: WriteStep, isHidden: boolean): PreparedStep {
+  function prepareStep(step: WriteStep, isHidden: boolean, ifAbsent?: "fails" | "either"): PreparedStep {
     if (step.type === "delete-under") return { type: step.type, places: placesUnder(step) };
     const { type, key } = step;
     const place = keys.indexOf(key);
     const on = step.on === null || "index" in step.on ? step.on : { value: numberOf(key, step.on.value) };
-    if (type === "delete") return { type, place, on };
+    if (type === "delete") {
+      const isGuarded = on !== null && "index" in on && on.index > 0;
+      return { type, place, on, ifAbsent: isGuarded ? (ifAbsent ?? "succeeds") : "succeeds" };
+    }
     const isUnseen = isHidden && !seenAnywhere.has(nameOf(key, step.value));
     return { type, place, value: isUnseen ? UNSEEN : numberOf(key, step.value), on };
   }

@@ -3,11 +3,22 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { StoreCall } from "../../../sim/workloads/store/operation.ts";
+import type { StoreCall, WriteStepResult } from "../../../sim/workloads/store/operation.ts";
 import type { Line } from "../../sim/workloads/store-history.ts";
-import { answer, done, each, found, history, put, read } from "../../sim/workloads/store-history.ts";
+import {
+  answer,
+  del,
+  done,
+  each,
+  found,
+  history,
+  nothing,
+  put,
+  read,
+  refused,
+} from "../../sim/workloads/store-history.ts";
 import type { RecordedHistory } from "./recorded-history.ts";
-import { format, historyText } from "./recorded-history.ts";
+import { format, historyText, verdictOn } from "./recorded-history.ts";
 
 let directory = "";
 beforeAll(() => {
@@ -125,4 +136,15 @@ test("a usage error in `npm run histories` prints one line and the usage, and ex
   expect(stderr).toMatch(
     /^histories: --count takes a whole number from 1 to 10000, not "0"\nusage: npm run histories /,
   );
+});
+
+test.for([
+  [undefined, [true, false]],
+  ["fails", [false, true]],
+  ["either", [true, true]],
+] as const)("a guarded delete of an absent key is judged by its route: %s", ([ifAbsent, expected]) => {
+  const operation = { ...each(del("a/1", { index: 5 })), ...(ifAbsent && { ifAbsent }) };
+  const isAccepted = (result: WriteStepResult) =>
+    verdictOn(recorded(history([[0, 1, operation, answer(result)]]))).refutation === null;
+  expect([isAccepted(nothing(0)), isAccepted(refused(0))]).toEqual(expected);
 });

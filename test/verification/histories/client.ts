@@ -8,8 +8,8 @@ import type { StoreOperation } from "../../../sim/workloads/store/operation.ts";
 import { NODE_TRANSPORTS } from "../../support/node-transports.ts";
 import { call } from "../../support/process/http.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
-import type { CallOutcome } from "./http-call.ts";
-import { readReply, toHttpCall } from "./http-call.ts";
+import type { CallOutcome, HttpCall } from "./http-call.ts";
+import { asSentBy, readReply, toHttpCall } from "./http-call.ts";
 import type { IdlePeriods } from "./idle-periods.ts";
 import type { Incarnations } from "./incarnations.ts";
 import type { Recorder } from "./recorder.ts";
@@ -25,6 +25,8 @@ export interface ClientGround {
   readonly nodes: readonly TestNode[];
   /** See `HistoryHarness`. Every third client sends its requests there. */
   readonly front?: string | undefined;
+  /** See `HistoryHarness`. */
+  readonly hasOlderNodes?: boolean | undefined;
   readonly load: StoreLoad;
   readonly recorder: Recorder;
   readonly incarnations: Incarnations;
@@ -76,10 +78,12 @@ export class HttpClient {
 
   /** `node` null: the Worker chooses. */
   async ask(node: TestNode | null, operation: StoreOperation, timeoutMs: number): Promise<CallOutcome> {
-    const { recorder, load, incarnations } = this.#ground;
+    const { recorder, load, incarnations, hasOlderNodes } = this.#ground;
+    const asked = toHttpCall(operation, timeoutMs, this.#random.chance(0.4));
+    const recorded = asSentBy(asked, operation, hasOlderNodes);
     const run = node === null ? incarnations.alone() : incarnations.of(node);
-    const invocation = recorder.invoke(this.#number, node?.id ?? "the Worker", run, operation);
-    const outcome = await this.#call(node, operation, timeoutMs);
+    const invocation = recorder.invoke(this.#number, node?.id ?? "the Worker", run, recorded);
+    const outcome = await this.#call(node, operation, asked, timeoutMs);
     recorder.end(
       node === null || incarnations.of(node) === run
         ? invocation
@@ -90,8 +94,12 @@ export class HttpClient {
     return outcome;
   }
 
-  async #call(node: TestNode | null, operation: StoreOperation, timeoutMs: number): Promise<CallOutcome> {
-    const asked = toHttpCall(operation, timeoutMs, this.#random.chance(0.4));
+  async #call(
+    node: TestNode | null,
+    operation: StoreOperation,
+    asked: HttpCall,
+    timeoutMs: number,
+  ): Promise<CallOutcome> {
     const { method, body } = asked;
     // With an idempotency key, the Worker may send a write to a second node.
     const hasKey = node === null && operation.type === "write" && this.#random.chance(0.7);

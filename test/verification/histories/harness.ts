@@ -9,6 +9,8 @@ export interface HistoryHarness<Node extends TestNode = TestNode> {
   readonly cluster: Cluster<Node>;
   /** The URL of a Worker that chooses a node itself. */
   readonly front?: string;
+  /** Set if a node may run 0.13, whose POST /v1/kv lets a guarded delete of a missing key succeed. */
+  readonly hasOlderNodes?: boolean;
   readonly faults: Faults<Node>;
   /** Background writes outside the history. No acknowledged write may be lost. */
   readonly writes?: SteadyWrites;

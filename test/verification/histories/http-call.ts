@@ -42,6 +42,16 @@ export function toHttpCall(operation: StoreOperation, timeoutMs: number, isShort
   return { method: "POST", path: `/v1/kv?${timeout}`, body };
 }
 
+/** Adds what the request's route does with a guarded delete of an absent key. */
+export function asSentBy(
+  { path }: HttpCall,
+  operation: StoreOperation,
+  hasOlderNodes = false,
+): StoreOperation {
+  if (operation.type !== "write" || !path.startsWith("/v1/kv?")) return operation;
+  return { ...operation, ifAbsent: hasOlderNodes ? "either" : "fails" };
+}
+
 /**
  * Converts a reply to an outcome. Throws if the reply is invalid for the operation, which is a bug in the node or in this
  * program.

@@ -111,7 +111,7 @@ export async function runHistoryOn(
 }
 
 async function use(
-  { cluster, front, faults, evictions }: HistoryHarness,
+  { cluster, front, hasOlderNodes, faults, evictions }: HistoryHarness,
   recorder: Recorder,
   incarnations: Incarnations,
   random: Random,
@@ -122,6 +122,7 @@ async function use(
   const ground = {
     nodes: cluster.nodes,
     front,
+    hasOlderNodes,
     load,
     recorder,
     incarnations,
