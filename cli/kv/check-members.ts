@@ -1,7 +1,7 @@
 import { statusCall } from "../../shared/client/calls/observe.ts";
 import { getCall } from "../../shared/client/calls/reads.ts";
+import type { Caller } from "../../shared/client/transport/call.ts";
 import type { KnownNode } from "../../shared/client/transport/nodes.ts";
-import type { Caller } from "../../shared/client/transport/perform.ts";
 import { perform } from "../../shared/client/transport/perform.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 

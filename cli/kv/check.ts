@@ -3,7 +3,7 @@ import type { Entry } from "../../shared/client/calls/entry.ts";
 import { byKeyBytes } from "../../shared/client/calls/key-order.ts";
 import type { ScanOptions } from "../../shared/client/calls/scan.ts";
 import { scanPages } from "../../shared/client/calls/scan.ts";
-import type { Caller } from "../../shared/client/transport/perform.ts";
+import type { Caller } from "../../shared/client/transport/call.ts";
 import { perform } from "../../shared/client/transport/perform.ts";
 import { plural } from "../../shared/text/plural.ts";
 import { printable } from "../../shared/text/printable.ts";

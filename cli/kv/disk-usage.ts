@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { scanPages } from "../../shared/client/calls/scan.ts";
-import type { Caller } from "../../shared/client/transport/perform.ts";
+import type { Caller } from "../../shared/client/transport/call.ts";
 import { printable } from "../../shared/text/printable.ts";
 import type { ReadFlags } from "./actions.ts";
 import { Output } from "./output.ts";

@@ -1,5 +1,5 @@
 import type { Entry } from "../../shared/client/calls/entry.ts";
-import type { Caller, ClientCall } from "../../shared/client/transport/perform.ts";
+import type { Caller, ClientCall } from "../../shared/client/transport/call.ts";
 import { perform } from "../../shared/client/transport/perform.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { plural } from "../../shared/text/plural.ts";

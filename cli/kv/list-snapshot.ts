@@ -1,7 +1,7 @@
 import type { Entry } from "../../shared/client/calls/entry.ts";
 import { listCall } from "../../shared/client/calls/reads.ts";
+import type { Caller } from "../../shared/client/transport/call.ts";
 import type { Reply, ReplyHead } from "../../shared/client/transport/exchange.ts";
-import type { Caller } from "../../shared/client/transport/perform.ts";
 import { perform } from "../../shared/client/transport/perform.ts";
 
 /**

@@ -2,7 +2,7 @@ import type { Ticket } from "../call-order.ts";
 import { CallOrder, isNode } from "../call-order.ts";
 import { sleep } from "../deadline.ts";
 import { badInput, notDone, rethrowWriteError } from "../errors.ts";
-import type { Caller } from "../transport/perform.ts";
+import type { Caller } from "../transport/call.ts";
 import { Pacing, pauseAfter } from "./counter-pacing.ts";
 import type { Entry } from "./entry.ts";
 import { expiryFields } from "./expiry.ts";

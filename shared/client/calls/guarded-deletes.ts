@@ -6,7 +6,7 @@ import {
 } from "../../protocol/guarded-deletes.ts";
 import { isCount } from "../../util/json.ts";
 import { badInput, ClientError } from "../errors.ts";
-import type { ClientCall } from "../transport/perform.ts";
+import type { ClientCall } from "../transport/call.ts";
 import type { TxnOperation, TxnResult } from "./txn.ts";
 import { MAX_OPERATIONS, txnCall } from "./txn.ts";
 import type { BatchResult, Operation } from "./writes.ts";

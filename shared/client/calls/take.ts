@@ -1,5 +1,5 @@
 import { badInput, notDone, rethrowWriteError } from "../errors.ts";
-import type { Caller } from "../transport/perform.ts";
+import type { Caller } from "../transport/call.ts";
 import { perform } from "../transport/perform.ts";
 import type { Entry } from "./entry.ts";
 import { getCall } from "./reads.ts";

@@ -1,6 +1,6 @@
 import { Deadline } from "../deadline.ts";
 import { notDone, UnknownOutcomeError } from "../errors.ts";
-import type { Caller, ClientCall } from "../transport/perform.ts";
+import type { Caller, ClientCall } from "../transport/call.ts";
 import { perform } from "../transport/perform.ts";
 
 export interface Increment {

@@ -1,6 +1,6 @@
 import { isOutage } from "../../protocol/retry.ts";
 import { ClientError } from "../errors.ts";
-import type { Caller } from "../transport/perform.ts";
+import type { Caller } from "../transport/call.ts";
 import { perform } from "../transport/perform.ts";
 import { CLEANUP_TIMEOUT_MS, destroyCall } from "./session.ts";
 

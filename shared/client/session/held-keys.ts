@@ -2,7 +2,7 @@ import { isOutage } from "../../protocol/retry.ts";
 import { MAX_OPERATIONS, txnCall } from "../calls/txn.ts";
 import { sleep } from "../deadline.ts";
 import { ClientError } from "../errors.ts";
-import type { Caller } from "../transport/perform.ts";
+import type { Caller } from "../transport/call.ts";
 import { perform } from "../transport/perform.ts";
 import { IS_WORKER } from "../transport/request-queue.ts";
 

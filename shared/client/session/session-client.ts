@@ -1,5 +1,5 @@
 import { badInput } from "../errors.ts";
-import type { Caller } from "../transport/perform.ts";
+import type { Caller } from "../transport/call.ts";
 import { SessionCleanup } from "./cleanup.ts";
 import { HeldKeys } from "./held-keys.ts";
 import { RenewalQueue } from "./renewal-queue.ts";

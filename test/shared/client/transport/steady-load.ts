@@ -1,8 +1,8 @@
 import { expect, vi } from "vitest";
 import { createCaller } from "../../../../shared/client/caller.ts";
 import { Deadline } from "../../../../shared/client/deadline.ts";
+import type { ClientCall } from "../../../../shared/client/transport/call.ts";
 import type { ClientTransport } from "../../../../shared/client/transport/exchange.ts";
-import type { ClientCall } from "../../../../shared/client/transport/perform.ts";
 import { perform } from "../../../../shared/client/transport/perform.ts";
 import { randomFrom } from "../../../support/random.ts";
 import { A } from "../support.ts";
