@@ -38,6 +38,8 @@ export interface ClientCall<Value> {
   readonly isOnce?: boolean;
   /** If true, the call's timeout begins when its turn has come, and its second attempt may go to any node. */
   readonly isWatch?: boolean;
+  /** If true, each request names the client's cluster, and any other cluster refuses it. */
+  readonly namesCluster?: boolean;
   /** Called when an attempt's turn has come. */
   readonly onSend?: () => void;
   /** The idempotency key for every request of a call that is retried like a read. */

@@ -1,5 +1,6 @@
 import type { IdempotencyKey } from "../../protocol/idempotency-key.ts";
 import { timeoutWithCall } from "../../protocol/idempotency-key.ts";
+import { CLUSTER_PARAMETER } from "../../protocol/object-calls.ts";
 import type { Deadline } from "../deadline.ts";
 import type { Caller, ClientCall, SentAttempt } from "./call.ts";
 import type { ClientRequest } from "./exchange.ts";
@@ -62,7 +63,9 @@ export function prepareRequest(
   const heldMs = message.onPart ? 0 : holdMs;
   const replyMs = waitMs + heldMs + REPLY_GRACE_MS + (isPatient && nodes.all.length === 1 ? waitMs : 0);
   const timeout = sentId === null ? nodeMs : timeoutWithCall(nodeMs, sentId);
-  const target = `${message.target}${message.target.includes("?") ? "&" : "?"}timeout=${timeout}`;
+  let target = `${message.target}${message.target.includes("?") ? "&" : "?"}timeout=${timeout}`;
+  const cluster = call.namesCluster && nodes.clusters.own;
+  if (cluster) target += `&${CLUSTER_PARAMETER}=${encodeURIComponent(cluster)}`;
   return {
     node,
     message: { ...message, target, urgency: isUrgent ? 0 : caller.isForLocks ? 1 : 2 },

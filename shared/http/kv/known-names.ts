@@ -1,4 +1,5 @@
 import { SENT_KEY } from "../../protocol/key-target.ts";
+import { CLUSTER_PARAMETER } from "../../protocol/object-calls.ts";
 import { fieldsOf, parseJson } from "../../util/json.ts";
 import { checkScope, SCOPE_PARAMETERS } from "../consul/scope.ts";
 import type { RoutedRequest } from "../context.ts";
@@ -74,6 +75,8 @@ export const PROGRAM_COMMAND: WriteForm = {
   names: [],
   advice: "a command accepts ?timeout=5s; everything else belongs in the command or its argument",
 };
+
+export const OBJECT_COMMAND: WriteForm = { ...PROGRAM_COMMAND, names: [CLUSTER_PARAMETER] };
 
 export const TRANSACTION: WriteForm = {
   writesKeys: true,
