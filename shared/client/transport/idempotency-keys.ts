@@ -59,6 +59,7 @@ export class WriteCalls {
   #isCallUnknown = false;
   /** True if a request with an earlier idempotency key may have taken effect. The current key cannot deduplicate it. */
   isOtherUnknown = false;
+  #cluster: string | null = null;
 
   /** `mayRepeat` is true if the write cannot execute twice, or if the caller allows it to. */
   constructor(nodes: Nodes, mayRepeat: boolean) {
@@ -99,6 +100,13 @@ export class WriteCalls {
     return this.#call;
   }
 
+  /** Returns the cluster for the next request. A write that one cluster may have executed does not follow a restore. */
+  nextCluster(): string | null {
+    if (this.#cluster === null || !(this.#isCallUnknown || this.isOtherUnknown))
+      this.#cluster = this.#nodes.clusters.own;
+    return this.#cluster;
+  }
+
   #leaveCall(): void {
     this.isOtherUnknown ||= this.#isCallUnknown;
     this.#isCallUnknown = false;
@@ -130,7 +138,7 @@ export class WriteCalls {
     if (hasRetryRule(code, "with-new-key") && status >= 500 && outcome !== "applied") {
       const wasUnproven = this.#isCallUnproven;
       if (hasTime && code === "call-expired") this.#recordExpired();
-      else this.#recordUnproven();
+      else this.recordUnproven();
       const mayLeaveCall = !this.#isCallUnknown || (this.#mayRepeat && !hasOpenAttempt);
       if (!hasTime || !mayLeaveCall) return "last-round";
       // A proxy's duplicate with the expired key may have been executed, and the nodes may have forgotten it since. Remember
@@ -148,7 +156,7 @@ export class WriteCalls {
     }
     // A retryable rejection, such as `no-leader`, shows only that this node did not execute the write. A proxy may also have
     // sent the request to another node, which accepted it.
-    if (outcome === "none" && again && replyStatus !== null) this.#recordUnproven();
+    if (outcome === "none" && again && replyStatus !== null) this.recordUnproven();
     return "retry";
   }
 
@@ -163,10 +171,11 @@ export class WriteCalls {
     const wasNeverValid = this.#isDateGuessed && this.#nodes.logTime() - this.#ageMs > this.#call!.until;
     if (isStillKept && wasNeverValid) this.#isCallUnknown = false;
     if (isStillKept || wasNeverValid) this.#recordProven();
-    else this.#recordUnproven();
+    else this.recordUnproven();
   }
 
-  #recordUnproven(): void {
+  /** Records a rejection that holds only for the node that has sent it. */
+  recordUnproven(): void {
     if (!this.#isCallUnproven) this.#unproven = [...this.#unproven, this.#call!];
   }
 

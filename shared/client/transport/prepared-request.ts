@@ -64,7 +64,7 @@ export function prepareRequest(
   const replyMs = waitMs + heldMs + REPLY_GRACE_MS + (isPatient && nodes.all.length === 1 ? waitMs : 0);
   const timeout = sentId === null ? nodeMs : timeoutWithCall(nodeMs, sentId);
   let target = `${message.target}${message.target.includes("?") ? "&" : "?"}timeout=${timeout}`;
-  const cluster = call.namesCluster && nodes.clusters.own;
+  const cluster = call.namesCluster && write?.nextCluster();
   if (cluster) target += `&${CLUSTER_PARAMETER}=${encodeURIComponent(cluster)}`;
   return {
     node,
