@@ -70,6 +70,8 @@ function damaged(file: string, problem: string): RaftLiteError {
 
 export interface BackupContent {
   readonly end: SnapshotEnd;
+  /** See `SnapshotHead`. */
+  readonly isCurrent: boolean;
   /** The number of keys, or null for the backup of a custom state machine, which has no keys. */
   readonly keys: number | null;
 }
@@ -83,7 +85,9 @@ export async function inspectBackup(file: string, open: Open = fromDisk): Promis
    */
   const pages: Uint8Array[] = [];
   let end: SnapshotEnd | undefined;
+  let isCurrent = false;
   for await (const frame of readBackupFile(file, open)) {
+    if (frame.kind === "head") isCurrent = frame.head.isCurrent === true;
     if (frame.kind === "end") end = frame.end;
     if (frame.kind !== "rows" || frame.rows.isTagged) continue;
     readKeys(file, () => {
@@ -93,10 +97,11 @@ export async function inspectBackup(file: string, open: Open = fromDisk): Promis
       if (found !== null) pages.push(new Uint8Array(deflateRawSync(JSON.stringify(found), { level: 1 })));
     });
   }
-  if (!hasKeys(end!)) return { end: end!, keys: null };
+  if (!hasKeys(end!)) return { end: end!, isCurrent, keys: null };
   const count = (page: Uint8Array) => copied.count(JSON.parse(inflateRawSync(page).toString()) as KeyColumns);
   return {
     end: end!,
+    isCurrent,
     keys: readKeys(file, () => pages.reduce((sum, page) => sum + count(page), copied.changed)),
   };
 }

@@ -16,10 +16,10 @@ import { CLUSTER_VERSION_WITH_CHANGES } from "../../shared/raft/cluster-version.
 import { CONFIGURATION_KIND } from "../../shared/storage/entry-row.ts";
 import { isBuiltIn } from "../../shared/storage/table-names.ts";
 import type { TableRows } from "../../shared/storage/table-rows.ts";
-import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { fieldsOf, parseJson } from "../../shared/util/json.ts";
 import { hasKeys, readBackupFile } from "./backup-file.ts";
 import type { OutputPipe } from "./pipes.ts";
+import { storeOfAnyVersion } from "./program-state.ts";
 import { explainLoadError } from "./restore-directory.ts";
 import { removedAfterUse } from "./unfinished.ts";
 import type { BackupSummary, BackupWriteOptions, OpenParts } from "./write-backup.ts";
@@ -122,9 +122,7 @@ async function examine(open: OpenParts): Promise<{ machine: StateMachine | null;
     else if (frame.kind === "end") end = frame.end;
   }
   const { clusterId, tables } = end!;
-  // The store stands in for a subclass or a wrapper too, which may have raised the state machine's version.
-  if (hasKeys(end!) && tables.every(isBuiltIn))
-    return { machine: Object.assign(new KeyValueStore(), { version: Number.MAX_SAFE_INTEGER }), clusterId };
+  if (hasKeys(end!) && tables.every(isBuiltIn)) return { machine: storeOfAnyVersion(), clusterId };
   // An object's log holds changes, and applying them runs none of the user's code.
   const machine = isObject ? defineObject({ initial: () => ({}), commands: {} }).create() : null;
   return { machine, clusterId };

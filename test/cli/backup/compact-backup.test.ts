@@ -16,6 +16,7 @@ import { fetchBackup } from "../../../cli/backup/fetch-backup.ts";
 import type { OutputPipe } from "../../../cli/backup/pipes.ts";
 import { restoreDirectory } from "../../../cli/backup/restore-directory.ts";
 import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
+import { exportBackup } from "../../../cli/kv/export-backup.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { createClient } from "../../../exports/client.ts";
 import { defineStateMachine } from "../../../exports/main.ts";
@@ -133,9 +134,8 @@ describe("a backup of the store", { tags: "long" }, () => {
     expect(existsSync(join(root, "failed"))).toBe(false);
   });
 
-  test("of a wrapper class succeeds at a later version of the wrapper", async () => {
-    const store = new KeyValueStore();
-    const stateMachine: StateMachine = {
+  test("of a wrapper class succeeds, and can be loaded, at a later version of the wrapper", async () => {
+    const wrapper = (store = new KeyValueStore()): StateMachine => ({
       version: 2,
       since: () => 2,
       open: (storage, applied) => store.open(storage, applied),
@@ -144,11 +144,19 @@ describe("a backup of the store", { tags: "long" }, () => {
       copy: () => store.copy(),
       acceptText: (text) => store.acceptText(text),
       describe: (schema, bytes) => store.describe(schema, bytes),
-    };
+    });
+    const stateMachine = wrapper();
     await using other = await startNode({ id: "A", port: 0, dataDir: join(root, "wrapper"), stateMachine });
     await other.execute("SET a=1");
     const summary = await writeCompactBackup(pipeTo("wrapped"), () => fetchBackup(other.url, null), options);
     expect(summary.keys).toBe(1);
+    const file = join(root, "wrapped");
+    // Only a backup that has been loaded can show that the prefix has a needless slash.
+    await expect(exportBackup(file, "/a")).rejects.toThrow("slash");
+    const dataDir = join(root, "wrapper-restored");
+    await restoreDirectory(file, { directory: dataDir, id: "A", address: other.url });
+    await using restored = await startNode({ id: "A", port: 0, dataDir, stateMachine: wrapper() });
+    expect((await restored.execute("GET a")).result).toBe("1");
   });
 
   test("of another state machine succeeds without temporary space", async () => {
