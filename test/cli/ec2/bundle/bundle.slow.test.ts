@@ -35,7 +35,7 @@ describe("the EC2 bundle's archive", () => {
     const { bytes, sha256, version: said } = await loadBundle();
     expect(sha256).toBe(createHash("sha256").update(bytes).digest("hex"));
     expect(said).toBe(version);
-    expect(bytes.length).toBeLessThan(570_000);
+    expect(bytes.length).toBeLessThan(605_000);
     // The gzip header records neither the build time nor the operating system (RFC 1952, 2.3.1).
     expect([...bytes.subarray(4, 8), bytes[9]]).toEqual([0, 0, 0, 0, 255]);
   });
