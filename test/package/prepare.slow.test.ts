@@ -89,7 +89,7 @@ test.for([".", "cli"])(
       });
     expect(npx("--no-strip-types")).toMatchObject({
       status: 1,
-      stderr: expect.stringMatching(/^raft-lite needs Node .*\n$/),
+      stderr: expect.stringMatching(/^raft-lite: a checkout needs Node's type stripping.*\n$/),
     });
     expect(npx("")).toMatchObject({ status: 1, stderr: expect.stringMatching(/^raft-lite.*npm ci.*\n$/) });
     symlinkSync(resolve("node_modules"), join(bare, "node_modules"));
