@@ -3,6 +3,7 @@ import { Protection } from "../../ec2-node/http/protection.ts";
 import type { HttpServer } from "../../ec2-node/http/server.ts";
 import { listen } from "../../ec2-node/http/server.ts";
 import { withPage } from "../../ec2-node/http/with-page.ts";
+import { credentialTest } from "../../shared/http/access/auth.ts";
 import { behindPageRules } from "../../shared/http/browser/page-gate.ts";
 import { isProbe } from "../../shared/http/browser/page-rules.ts";
 import { httpError } from "../../shared/http/http-error.ts";
@@ -24,10 +25,12 @@ export async function holdPorts(
   execute: ExecuteChaos,
 ): Promise<HttpServer[]> {
   const { host, nodes, pages } = options;
+  const secret = secretOf(process.env.RAFT_SECRET) ?? undefined;
+  const hasSecret = credentialTest({ secret });
   const rules = {
     ...pages,
     members: () => nodes.map(({ url }) => url),
-    passesUnderAnyName: isProbe,
+    passesUnderAnyName: (request: HttpRequest) => hasSecret(request) || isProbe(request),
     acceptsPrivateNames: !options.isProtected && !isLoopback(host),
   };
   const refuse = (request: HttpRequest, error: unknown) => errorReply(nodeHttpHost, request, error);
@@ -41,7 +44,7 @@ export async function holdPorts(
         (error) => refuse(request, error),
       );
     const handler = withPage(behindPageRules(nodeHttpHost, rules, answer, refuse));
-    const protection = options.isProtected ? protectionOf(id) : undefined;
+    const protection = options.isProtected ? protectionOf(id, secret) : undefined;
     const server = await listen({ host, port, handler, protection }).catch((error: unknown) => {
       protection?.close();
       throw error;
@@ -54,11 +57,11 @@ export async function holdPorts(
 }
 
 /** Protects a stopped node's port as the node did. All of its peers are on this machine. */
-function protectionOf(id: string): Protection {
+function protectionOf(id: string, secret: string | undefined): Protection {
   return new Protection({
     node: { id, clusterId: null, knownAddresses: () => [], standingOf: () => null },
     routes: "all",
-    secret: secretOf(process.env.RAFT_SECRET) ?? undefined,
+    secret,
     listeners: [],
     onRefused: () => undefined,
   });
