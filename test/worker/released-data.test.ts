@@ -18,7 +18,8 @@ import {
   restoredKeys,
 } from "../system/compat/support/content.ts";
 import { ledgerObject } from "../system/compat/support/ledger-object.ts";
-import { testEnv } from "./support/cluster.ts";
+import { ORIGIN, testEnv } from "./support/cluster.ts";
+import { Stage } from "./support/stage.ts";
 
 /** A table dump, as provided by test/system/compat/support/provide-tables.ts. */
 interface Table {
@@ -114,6 +115,20 @@ for (const format of BACKUP_FORMATS) {
     });
   });
 }
+
+it("a key-value group's backup holds no old value, and restores the same keys and indexes", async () => {
+  const stage = new Stage();
+  for (const key of ["deleted", "kept"]) await stage.put(key, `OLD-${key}`);
+  await stage.put("kept", "new value");
+  await stage.ask("/g/room/v1/kv/deleted", { method: "DELETE" });
+  const rows = (await stage.ask("/g/room/v1/kv/?recurse")).json();
+  const backup = await (await stage.groups.fetch(new Request(`${ORIGIN}/g/room/v1/backup`))).bytes();
+  expect(new TextDecoder().decode(backup).match(/OLD-\w+|new value/g)).toEqual(["new value"]);
+  await runInDurableObject(testEnv.PLAIN.getByName("backup-of-group"), async (_, { storage }) => {
+    await restoreBackup(storage, framesOf(new Response(backup)), new KeyValueStore(), NEW_CLUSTER);
+    expect(await askerOf(await open(storage, "B=do"))("/v1/kv/?recurse&stale")).toEqual(rows);
+  });
+});
 
 for (const format of OBJECT_FORMATS) {
   it.for(["tables", "backup"])(
