@@ -52,7 +52,8 @@ describe("`authorize` of groups", () => {
     for (const line of ["POST /v1/object/pay", "GET /health", "GET /B/health", "GET /A/chaos", "GET /ui"])
       await expect.poll(() => ask(line, true), { ...POLLING, message: line }).toBe("served");
     const others = ["DELETE", "GET /B/v1/backup", "GET /metrics", "GET /v1/changes", "POST /health"];
-    for (const line of [...OPERATOR_ROUTES, ...others, "GET /A/chaos/../v1/backup"])
+    const lookalikes = ["GET /A/chaos/../v1/backup", "GET /v1/kv/chaos", "GET /v1/kv/health"];
+    for (const line of [...OPERATOR_ROUTES, ...others, ...lookalikes])
       for (const result of [true, { name: "ann" }])
         expect(await ask(line, result), line).toBe("403 forbidden");
     for (const line of ["POST /v1/object/count", ...OPERATOR_READS.map((path) => `GET ${path}`), "DELETE"])

@@ -1,6 +1,8 @@
 import { describe, expect, it, vi } from "vitest";
+import { GRANT_HEADER } from "../../shared/http/access/limited-grant.ts";
 import type { Settings } from "../../worker/config/settings.ts";
 import { createRaftWorker } from "../../worker/front/create-raft-worker.ts";
+import { Stage } from "./support/stage.ts";
 
 /** Tests how the Cloudflare Worker checks browser requests, and what it forwards to the nodes. */
 
@@ -8,7 +10,7 @@ const EVIL = { origin: "http://evil.example", "sec-fetch-site": "cross-site" };
 const MIXED = { RAFT_NODES: "A=do,C=https://c.example/raft", RAFT_SECRET: "s3cret" };
 
 /** Creates a Worker whose fake Durable Objects accept and record every request. */
-function workerUnder(settings: Settings) {
+function workerUnder(settings: Settings, path = "") {
   const asked: Request[] = [];
   const object = {
     fetch: async (request: Request) => {
@@ -16,7 +18,7 @@ function workerUnder(settings: Settings) {
       return new Response("answered");
     },
   };
-  const worker = createRaftWorker({ authorize: () => true });
+  const worker = createRaftWorker({ path, authorize: () => true });
   const env = { ...settings, RAFT: { getByName: () => object } };
   const ask = (url: string, headers: Record<string, string> = {}, method = "POST") =>
     worker.fetch(new Request(url, { method, headers: { host: new URL(url).host, ...headers } }), env);
@@ -99,6 +101,23 @@ describe("the Worker's host name", () => {
     expect(await status({}, "/v1/kv/health")).toBe(403);
   });
 
+  it("/health passes under any host name only below the Worker's path", async () => {
+    const { ask } = workerUnder({}, "/db");
+    const status = async (path: string) => (await ask(`http://raft.lan:8787${path}`, unmarked, "GET")).status;
+    expect([await status("/db/health"), await status("/health")]).toEqual([200, 403]);
+  });
+
+  it.each(["RAFT_TOKEN", "RAFT_SECRET"])("%s passes under any host name of groups", async (name) => {
+    const { groups } = new Stage({ settings: { [name]: "s3cret" }, authorize: () => false });
+    const codeFor = async (credential: string) => {
+      const headers = { ...unmarked, authorization: `Bearer ${credential}` };
+      const reply = await groups.fetch(new Request("http://raft.lan:8787/g/room/health", { headers }));
+      return (await reply.json<{ code: string }>()).code;
+    };
+    // `authorize` refuses a request that has passed, so no member starts.
+    expect([await codeFor("wrong"), await codeFor("s3cret")]).toEqual(["cross-site", "forbidden"]);
+  });
+
   it("the host name is not checked for clients that are not browsers", async () => {
     const { ask } = workerUnder({});
     for (const headers of [{}, { "accept-language": "*" }, { ...unmarked, "sec-fetch-mode": "cors" }]) {
@@ -122,4 +141,13 @@ it("the Worker strips browser headers from a checked request before forwarding i
   expect(url).toBe("https://c.example/raft/v1/kv/x");
   const seen = ["origin", "sec-fetch-site", "sec-fetch-mode", "accept-language"];
   expect(seen.map((name) => passedOn.headers.get(name))).toEqual([null, null, "cors", "en"]);
+});
+
+it("an external node learns the limit that `authorize` set, also for a browser's request", async () => {
+  const fetching = vi.spyOn(globalThis, "fetch").mockImplementation(async () => new Response("done"));
+  for (const headers of [{}, { "sec-fetch-site": "same-origin" }])
+    await workerUnder(MIXED).ask("http://127.0.0.1:8787/C/v1/backup", headers, "GET");
+  const grants = fetching.mock.calls.map(([, passedOn]) => (passedOn as Request).headers.get(GRANT_HEADER));
+  fetching.mockRestore();
+  expect(grants).toEqual(["methods", "methods"]);
 });

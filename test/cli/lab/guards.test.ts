@@ -1,10 +1,10 @@
-import { mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
 import { labCommand } from "../../../cli/commands/lab-command.ts";
 import { canLinkDirectories } from "../../support/machine.ts";
 import { test } from "../../support/process/sandbox-test.ts";
-import { filesIn, runInProcess, said } from "../in-process.ts";
+import { filesIn, runInProcess, said, startInProcess } from "../in-process.ts";
 
 /** What `raft-lite lab` replaces in its output directory, and what it must not. */
 const EARLIER = ["report.html", "report.md", "lab-recordings/A/1.jsonl"];
@@ -34,6 +34,24 @@ test("a run replaces the earlier report and recordings, and no other file", { ta
   expect((await lab("--out", out, "--scenarios", "1", "--cmd", "exit 1")).code).toBe(3);
   expect(unchangedIn(out)).toEqual(OWN);
   expect(Object.keys(filesIn(out)).sort()).toEqual([...OWN, "report.html", "report.md"].sort());
+});
+
+test("in the image, the lab's nodes start without tokens", { tags: "long" }, async ({ sandbox }) => {
+  const [script, seen] = [join(sandbox.directory, "node.cjs"), join(sandbox.directory, "seen")];
+  writeFileSync(
+    script,
+    `require("node:fs").appendFileSync(${JSON.stringify(seen)}, process.env.RAFT_IN_IMAGE ?? "unset");`,
+  );
+  const words = [
+    "--out",
+    sandbox.folder("out"),
+    "--scenarios",
+    "1",
+    "--cmd",
+    `"${process.execPath}" "${script}"`,
+  ];
+  await startInProcess(labCommand(), words, { RAFT_IN_IMAGE: "1" }).ended;
+  expect(readFileSync(seen, "utf8")).toMatch(/^(unset)+$/);
 });
 
 test.for([

@@ -3,12 +3,14 @@ import type { IncomingMessage, RequestOptions } from "node:http";
 import { Agent, request } from "node:http";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
+import { createCa } from "../../../cli/certs/issue.ts";
 import { CHANNEL_PATH, CHANNEL_PROTOCOL } from "../../../ec2-node/channel.ts";
 import { PEER_PROTOCOL } from "../../../ec2-node/peers/peer-frames.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import type { StartNodeOptions } from "../../../ec2-node/start-node-options.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
+import { ask, writeSet } from "../tls/support.ts";
 
 const CREDENTIAL = "the-credential-of-this-test-cluster";
 const BEARER = { authorization: `Bearer ${CREDENTIAL}` };
@@ -95,6 +97,14 @@ describe("a request that shows an HTTP proxy", { tags: "long" }, () => {
     for (const line of ["GET /v1/kv/x", "GET /own"])
       expect(await statusOf(node.port, line, { ...PROXIED, ...headers }), line).toBe(200);
   });
+
+  test("is served with a peer's certificate", async ({ sandbox }) => {
+    const { files, pem } = await writeSet(sandbox.directory, await createCa());
+    await using node = await start(sandbox, { tls: files });
+    const status = async (tls: object) =>
+      (await ask(`${node.url}/status`, { ...tls, headers: PROXIED })).status;
+    expect([await status({ ca: pem.ca }), await status(pem)]).toEqual([403, 200]);
+  });
 });
 
 test("a node with tokens, a client port and no secret protects only its peer routes", {
@@ -113,3 +123,25 @@ test("a node with tokens, a client port and no secret protects only its peer rou
       expect(await statusOf(port, line, { ...PROXIED, ...BEARER }), line).toBe(200);
     }
 });
+
+test.for([
+  ["without a CA", { caFile: undefined }],
+  ["that is optional", { optional: true }],
+] as const)(
+  "TLS %s does not replace the protection of the peer routes",
+  { tags: "long" },
+  async ([, changes], { sandbox }) => {
+    const { files, pem } = await writeSet(sandbox.directory, await createCa());
+    await using node = await start(sandbox, {
+      token: CREDENTIAL,
+      clientPort: 0,
+      tls: { ...files, ...changes },
+    });
+    const { body } = await ask(`https://127.0.0.1:${node.port}/raft`, {
+      ca: pem.ca,
+      method: "POST",
+      headers: PROXIED,
+    });
+    expect(JSON.parse(body)).toMatchObject({ status: 403, code: "protected" });
+  },
+);

@@ -91,5 +91,7 @@ test("with the Dockerfile's variables, a node needs tokens or must be opened", a
     expect(() => ofCommand(words)).toThrow(/RAFT_TOKEN_FILE.*RAFT_NO_AUTH=1/);
   for (const words of [["--no-auth"], ["--host", "::"], ["--token-file", tokenFileIn(sandbox.directory)]])
     expect(ofCommand(words).isProtected).toBe(false);
+  // `start` refuses this variable next, so that a missing check fails the test instead of starting a cluster.
+  vi.stubEnv("RAFT_TOKEN_FILE", "token");
   await expect(startCommand().parseAsync([], { from: "user" })).rejects.toThrow("pass --no-auth");
 });

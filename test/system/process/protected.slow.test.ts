@@ -236,13 +236,15 @@ describe.skipIf(!hasPrivateNetworks)("a protected node", () => {
         (await other.curl(`${url}/A/chaos`)).status,
         (await other.curl(`${url}/ui`)).status,
         (await a.curl(`${url}/A/chaos`, "-H", "via: 1.1 proxy")).status,
+        (await a.curl(`${url}/A/chaos`, "-H", "host: raft.internal", "-H", "sec-fetch-site: same-origin"))
+          .status,
       ];
-      expect(await statuses()).toEqual([status, status, status]);
+      expect(await statuses()).toEqual([status, status, status, status]);
       await a.curl(`${url}/A/chaos/stop`, "-X", "POST");
       await until("start holds the port", async () =>
         (await a.curl(`${url}/status`)).text.includes("A is stopped"),
       );
-      expect(await statuses()).toEqual([status, status, status]);
+      expect(await statuses()).toEqual([status, status, status, status]);
     },
   );
 
@@ -260,10 +262,11 @@ describe.skipIf(!hasPrivateNetworks)("a protected node", () => {
       expect((await other.curl(`${url}/v1/kv/x?raw`)).status).toBe(401);
       expect((await other.curl(`${url}/v1/kv/x?raw`, ...bearer)).text).toBe("1");
     }
+    const channel = ["-H", "connection: upgrade", "-H", `upgrade: ${CHANNEL_PROTOCOL}`];
+    expect((await other.curl(`http://${A}:9000${CHANNEL_PATH}`, "-m", "1", ...channel)).status).toBe(101);
     for (const url of [URLS[0], URLS[1]]) {
       expect(await other.curl(`${url}/raft`, "-m", "1", ...UPGRADE)).toMatchObject(PROTECTED);
       // A channel would carry calls to the peer routes too.
-      const channel = ["-H", "connection: upgrade", "-H", `upgrade: ${CHANNEL_PROTOCOL}`];
       expect((await other.curl(url + CHANNEL_PATH, "-m", "1", ...channel)).status).toBe(404);
     }
     await other.raftLite(`node --id E --join ${URLS[0]} --learner`).line(/is protected.*--secret-file/);
