@@ -61,8 +61,13 @@ async function worksBeyondTtl(holder: Running): Promise<void> {
   expect(holder.ending, holder.transcript()).toBeNull();
 }
 
-async function forward(request: IncomingMessage): Promise<Response> {
-  return await fetch(url + request.url, { method: request.method!, body: (await text(request)) || null });
+async function forward(request: IncomingMessage, body?: string): Promise<Response> {
+  const key = request.headers["idempotency-key"] as string | undefined;
+  return await fetch(url + request.url, {
+    method: request.method!,
+    headers: key === undefined ? {} : { "idempotency-key": key },
+    body: (body ?? (await text(request))) || null,
+  });
 }
 
 async function sessionsOf(node: string): Promise<string[]> {
@@ -177,7 +182,7 @@ describe.skipIf(PYTHON === null).concurrent("the guide's Python examples", { tim
     let late: (() => Promise<Response>) | undefined;
     await using slow = createServer(async (request, response) => {
       const body = await text(request);
-      late = () => fetch(url + request.url, { method: "PUT", body });
+      late = () => forward(request, body);
       response.destroy();
     });
     await once(slow.listen(0, "127.0.0.1"), "listening");
