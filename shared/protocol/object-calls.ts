@@ -9,12 +9,6 @@ export const OBJECT_PATH = "/v1/object/";
 export const METHOD_PATH: RegExp = /^\/v1\/object\/([^/]+)$/;
 
 /**
- * The query parameter with the ID of the only cluster that may execute the command. A response's header would tell the client
- * too late that the nodes at its URL have been replaced. It is no header, because a proxy's CORS rules would have to list that.
- */
-export const CLUSTER_PARAMETER = "cluster";
-
-/**
  * The content type of bodies in the tagged JSON format that `defineObject` uses for its state. A request body is the
  * method's argument, and a response body is a `MethodAnswer`.
  */

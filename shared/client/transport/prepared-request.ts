@@ -1,6 +1,6 @@
+import { CLUSTER_PARAMETER } from "../../protocol/cluster-headers.ts";
 import type { IdempotencyKey } from "../../protocol/idempotency-key.ts";
 import { timeoutWithCall } from "../../protocol/idempotency-key.ts";
-import { CLUSTER_PARAMETER } from "../../protocol/object-calls.ts";
 import type { Deadline } from "../deadline.ts";
 import type { Caller, ClientCall, SentAttempt } from "./call.ts";
 import type { ClientRequest } from "./exchange.ts";

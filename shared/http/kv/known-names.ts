@@ -1,5 +1,5 @@
+import { CLUSTER_PARAMETER } from "../../protocol/cluster-headers.ts";
 import { SENT_KEY } from "../../protocol/key-target.ts";
-import { CLUSTER_PARAMETER } from "../../protocol/object-calls.ts";
 import { fieldsOf, parseJson } from "../../util/json.ts";
 import { checkScope, SCOPE_PARAMETERS } from "../consul/scope.ts";
 import type { RoutedRequest } from "../context.ts";
