@@ -172,22 +172,22 @@ describe("behind a TCP balancer", () => {
     expect(await send()).toMatchObject({ reply: { status: 201 } });
   });
 
+  // slow-link.test.ts checks how long this takes.
   test.each(["both", "requests", "responses"] as const)(
-    "a hung connection that loses %s costs a write at most 3 s, and a watch goes on",
+    "a write and a watch leave a hung connection that loses %s",
     { tags: "long" },
     async (lost) => {
       const { server, waiting } = await serve({ isHealthy });
-      const { url, hang } = await tcpBalancer([server.port]);
+      const { url, hang, pairs } = await tcpBalancer([server.port]);
       const client = newClient(url);
       const watched = (async () => {
         for await (const { entry } of client.watch("x")) if (entry?.text() === "2") break;
       })();
       await waiting(1);
       hang(lost);
-      const startedAt = performance.now();
       await client.put("x", "2");
-      expect(performance.now() - startedAt).toBeLessThan(3_000);
       await watched;
+      expect(pairs).toHaveLength(2);
     },
   );
 

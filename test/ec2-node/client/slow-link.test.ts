@@ -205,6 +205,25 @@ describe("a second attempt", () => {
   });
 });
 
+test.each([
+  ["requests", [0]],
+  ["responses", [1]],
+  ["both", [0, 1]],
+])(
+  "a hung connection that loses %s costs a write less than 3 s, whenever it hangs",
+  { tags: "long" },
+  async (_name, ways) => {
+    const { client, finish, link } = await slowCluster({ megabits: 1_000, roundTripMs: 20 });
+    // Beats and ticks meet again every 4 s.
+    for (let delayMs = 0; delayMs < 4_000; delayMs += 130) {
+      await finish(client.put("x", "1").then(() => pause(delayMs)));
+      link.connections.at(-1)!.filter = (_packet, way) => !ways.includes(way);
+      expect(await finish(timeOf(client.put("x", "2")))).toBeLessThan(3_000);
+    }
+    expect(link.connections).toHaveLength(32);
+  },
+);
+
 test("after a pause of the process, the first call uses a new connection", async () => {
   const { client, finish, link, wall } = await slowCluster();
   await finish(client.lock("job", { ttlMs: 60_000 }));
