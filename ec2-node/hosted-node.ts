@@ -2,11 +2,11 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import { RaftLiteError } from "../shared/errors.ts";
+import { LogLines } from "../shared/health/log/log-lines.ts";
 import { credentialWarnings } from "../shared/http/access/credential-warnings.ts";
-import type { NodeEventSink } from "../shared/node/observe/events.ts";
-import { LogLines } from "../shared/node/observe/log-lines.ts";
-import { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
-import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
+import { EmbeddedNode } from "../shared/node/embedded-node.ts";
+import type { NodeEventSink } from "../shared/replica/observe/events.ts";
+import type { StateMachine } from "../shared/replica/state-machine/state-machine.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { warn } from "../shared/text/warn.ts";
 import { NODE_STORE_LIMITS } from "./defaults.ts";

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../shared/errors.ts";
 import type { RaftNode } from "../shared/node/node.ts";
-import type { NodeTrace } from "../shared/node/observe/events.ts";
+import type { NodeTrace } from "../shared/replica/observe/events.ts";
 import { IS_PROTECTED } from "./http/protection.ts";
 
 const POLL_EVERY_MS = 250;

@@ -1,13 +1,13 @@
 import type { CredentialText } from "../shared/http/access/credentials.ts";
 import type { OwnRoutes } from "../shared/http/handler-options.ts";
 import type { HostFacts } from "../shared/http/observe/observe-reply.ts";
-import type { Timings } from "../shared/node/defaults.ts";
 import type { RaftNode } from "../shared/node/node.ts";
-import type { ListedPeer } from "../shared/node/node-options.ts";
-import type { EntryCounter, NodeEventSink } from "../shared/node/observe/events.ts";
-import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
-import type { JoinOptions } from "../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../shared/peers/wire/exchange.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
+import type { Timings } from "../shared/replica/defaults.ts";
+import type { EntryCounter, NodeEventSink } from "../shared/replica/observe/events.ts";
+import type { ListedPeer } from "../shared/replica/options.ts";
+import type { StateMachine } from "../shared/replica/state-machine/state-machine.ts";
 import type { NodeAudit } from "./http/node-audit.ts";
 import type { NodeTls } from "./tls/node-tls.ts";
 

@@ -1,7 +1,7 @@
 // Loaded with the package, so that it captures the real timers before a test installs fake ones.
 import "./defer.ts";
 import { RaftLiteError } from "../shared/errors.ts";
-import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
+import type { StateMachine } from "../shared/replica/state-machine/state-machine.ts";
 import type { KeyValueStore } from "../shared/store/key-value-store.ts";
 import type { HostedNode } from "./hosted-node.ts";
 import { nodeVersionProblem } from "./node-version.ts";

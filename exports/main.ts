@@ -6,10 +6,8 @@
  */
 
 export { RaftLiteError } from "../shared/errors.ts";
-export type { CommandOutcome, Health, NodeStatus, RequestOptions } from "../shared/node/api.ts";
-export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
-export type { Command, TextCommand } from "../shared/node/state-machine/command.ts";
-export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
+export type { Health, NodeStatus } from "../shared/health/status.ts";
+export type { EmbeddedNode } from "../shared/node/embedded-node.ts";
 export type {
   CommandHandler,
   CommandMakers,
@@ -32,5 +30,8 @@ export { defineObject } from "../shared/programs/objects/define-object.ts";
 export type { Migration } from "../shared/programs/objects/object-program.ts";
 export type { ArgumentSchema } from "../shared/programs/objects/schemas.ts";
 export type { LogIndex } from "../shared/raft/types.ts";
+export type { CommandOutcome, RequestOptions } from "../shared/replica/requests.ts";
+export type { Command, TextCommand } from "../shared/replica/state-machine/command.ts";
+export type { StateMachine, StateTables } from "../shared/replica/state-machine/state-machine.ts";
 export type { LogEntry } from "../shared/storage/entry.ts";
 export type { DurableStorage } from "../shared/storage/port.ts";

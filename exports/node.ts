@@ -5,29 +5,20 @@
  * @module raft-lite/node
  */
 
-export type {
-  CommandOutcome,
-  ExchangeReply,
-  Health,
-  LogLine,
-  NodeApi,
-  NodeStatus,
-  PeerStatus,
-  ReadPoint,
-  RequestOptions,
-  SingleMessageType,
-  Subscribe,
-  Undecided,
-  WaitEnd,
-  WaitOptions,
-} from "../shared/node/api.ts";
-export type { Timings } from "../shared/node/defaults.ts";
-export { defaultTimings } from "../shared/node/defaults.ts";
+export type { Health, LogLine, NodeStatus, PeerStatus } from "../shared/health/status.ts";
+export type { NodeOptions } from "../shared/membership/node-options.ts";
+export type { NodeApi } from "../shared/node/api.ts";
 export { RaftNode } from "../shared/node/node.ts";
-export type { ListedPeer, NodeOptions } from "../shared/node/node-options.ts";
-export type { NodeEvent, NodeEventSink, NodeTrace } from "../shared/node/observe/events.ts";
-export type { Metric, MetricFamily } from "../shared/node/observe/metrics.ts";
-export type { NodeRecorder } from "../shared/node/observe/recorder.ts";
+export type { SingleMessageType } from "../shared/peers/single-message.ts";
+export type { ExchangeReply } from "../shared/peers/wire/exchange.ts";
+export type { Refusal } from "../shared/protocol/refusal.ts";
+export { refusal } from "../shared/protocol/refusal.ts";
+export type { Timings } from "../shared/replica/defaults.ts";
+export { defaultTimings } from "../shared/replica/defaults.ts";
+export type { NodeEvent, NodeEventSink, NodeTrace } from "../shared/replica/observe/events.ts";
+export type { Metric, MetricFamily } from "../shared/replica/observe/metrics.ts";
+export type { NodeRecorder } from "../shared/replica/observe/recorder.ts";
+export type { ListedPeer } from "../shared/replica/options.ts";
 export type {
   Clock,
   ExchangeBody,
@@ -36,11 +27,18 @@ export type {
   Transport,
   TransportFailure,
   TransportReply,
-} from "../shared/node/ports.ts";
-export { TransportError } from "../shared/node/ports.ts";
-export type { Command, TextCommand } from "../shared/node/state-machine/command.ts";
-export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
-export type { Refusal } from "../shared/protocol/refusal.ts";
-export { refusal } from "../shared/protocol/refusal.ts";
+} from "../shared/replica/ports.ts";
+export { TransportError } from "../shared/replica/ports.ts";
+export type {
+  CommandOutcome,
+  ReadPoint,
+  RequestOptions,
+  Subscribe,
+  Undecided,
+  WaitEnd,
+  WaitOptions,
+} from "../shared/replica/requests.ts";
+export type { Command, TextCommand } from "../shared/replica/state-machine/command.ts";
+export type { StateMachine, StateTables } from "../shared/replica/state-machine/state-machine.ts";
 export type { LogEntry, Origin, Payload } from "../shared/storage/entry.ts";
 export type { DurableStorage } from "../shared/storage/port.ts";

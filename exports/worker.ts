@@ -5,7 +5,7 @@
  * @module raft-lite/worker
  */
 
-export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
+export type { EmbeddedNode } from "../shared/node/embedded-node.ts";
 export type { KeyValueStore } from "../shared/store/key-value-store.ts";
 export type { Settings } from "../worker/config/settings.ts";
 export type {

@@ -1,4 +1,4 @@
-import type { Command } from "../shared/node/state-machine/command.ts";
+import type { Command } from "../shared/replica/state-machine/command.ts";
 import type { SimulatedCluster } from "./cluster/machine.ts";
 import type { Faults } from "./faults/faults.ts";
 

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { MAX_TIMEOUT_MS } from "../../shared/node/defaults.ts";
+import { MAX_TIMEOUT_MS } from "../../shared/replica/defaults.ts";
 import type { Address } from "../compare/discovery/registry.ts";
 import { clientOfPackage } from "../systems/clusters.ts";
 

@@ -6,7 +6,7 @@ import type { Client } from "../../shared/client/client.ts";
 import type { ClientRequest, ClientTransport, Reply } from "../../shared/client/transport/exchange.ts";
 import type { HttpHost } from "../../shared/http/host.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
-import type { Host, Transport } from "../../shared/node/ports.ts";
+import type { Host, Transport } from "../../shared/replica/ports.ts";
 import type { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import type { SlowLink } from "../../test/support/virtual/slow-link.ts";
 import { VirtualEventLoop } from "./event-loop.ts";

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/replica/ports.ts";
 import type { SqliteStorage } from "../../shared/storage/sqlite.ts";
 import type { MemberClass, Product } from "./product.ts";
 import { Meter, meteredStorage } from "./storage.ts";

@@ -7,11 +7,10 @@ const FILES = [
   "ec2-node/http/fast-path-connection.ts",
   "ec2-node/http/http-host.ts",
   "ec2-node/http/unread-answers.ts",
+  "exports/node.ts",
   "shared/client/caller.ts",
   "shared/client/client.ts",
   "shared/http/handler.ts",
-  "shared/node/defaults.ts",
-  "shared/node/node.ts",
   "shared/programs/define-state-machine.ts",
   "shared/programs/objects/define-object.ts",
   "shared/recording/recorder.ts",
@@ -37,11 +36,10 @@ export type Product = typeof import("../../ec2-node/defaults.ts") &
   typeof import("../../ec2-node/http/fast-path-connection.ts") &
   typeof import("../../ec2-node/http/http-host.ts") &
   typeof import("../../ec2-node/http/unread-answers.ts") &
+  typeof import("../../exports/node.ts") &
   typeof import("../../shared/client/caller.ts") &
   typeof import("../../shared/client/client.ts") &
   typeof import("../../shared/http/handler.ts") &
-  typeof import("../../shared/node/defaults.ts") &
-  typeof import("../../shared/node/node.ts") &
   typeof import("../../shared/programs/define-state-machine.ts") &
   typeof import("../../shared/programs/objects/define-object.ts") &
   typeof import("../../shared/recording/recorder.ts") &

@@ -1,8 +1,8 @@
 import { createReadStream } from "node:fs";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { RaftLiteError } from "../../shared/errors.ts";
-import type { Frame, SnapshotEnd } from "../../shared/node/snapshots/frames.ts";
-import { SNAPSHOT_FORMAT, SnapshotFrameReader } from "../../shared/node/snapshots/frames.ts";
+import type { Frame, SnapshotEnd } from "../../shared/replica/snapshots/frames.ts";
+import { SNAPSHOT_FORMAT, SnapshotFrameReader } from "../../shared/replica/snapshots/frames.ts";
 import { isReserved } from "../../shared/storage/table-names.ts";
 import type { KeyColumns } from "../../shared/store/snapshot/copied-keys.ts";
 import { CopiedKeys, keysIn } from "../../shared/store/snapshot/copied-keys.ts";

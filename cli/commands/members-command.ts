@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { hasCode } from "../../shared/errors.ts";
-import type { MemberStatus } from "../../shared/node/api.ts";
+import type { MemberStatus } from "../../shared/replica/messages.ts";
 import { callingCommand, clusterUrls, givenToken } from "../support/cluster/cluster-flags.ts";
 import { chooseNode, chosenFirst, firstReached, requestJson } from "../support/cluster/http-json.ts";
 import { membersAt, requestMembers } from "../support/cluster/member-requests.ts";

@@ -1,7 +1,7 @@
 import type { AuditedAction } from "../../shared/http/context.ts";
 import { jsonText, publicError } from "../../shared/http/reply.ts";
-import type { CommandOutcome } from "../../shared/node/api.ts";
 import { isRefusal } from "../../shared/protocol/refusal.ts";
+import type { CommandOutcome } from "../../shared/replica/requests.ts";
 import { SESSION_SCHEMA, TEXT_SCHEMA } from "../../shared/storage/entry.ts";
 import { OPERATIONS_SCHEMA } from "../../shared/store/commands/operations.ts";
 import { decodeOperations } from "../../shared/store/commands/placed-operations.ts";

@@ -10,9 +10,9 @@ import type { AuditedRequest, NodeAudit } from "../../ec2-node/http/node-audit.t
 import type { NodeSettings } from "../../ec2-node/node-settings.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { AuditedAction } from "../../shared/http/context.ts";
-import type { CommandOutcome } from "../../shared/node/api.ts";
-import type { Metric } from "../../shared/node/observe/metrics.ts";
-import { counter } from "../../shared/node/observe/metrics.ts";
+import type { Metric } from "../../shared/replica/observe/metrics.ts";
+import { counter } from "../../shared/replica/observe/metrics.ts";
+import type { CommandOutcome } from "../../shared/replica/requests.ts";
 import { warn } from "../../shared/text/warn.ts";
 import { completedLine, failedLine } from "./audit-lines.ts";
 

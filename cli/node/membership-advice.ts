@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { NodeEvent, NodeTrace } from "../../shared/node/observe/events.ts";
 import { namesNonMember } from "../../shared/protocol/released-texts.ts";
+import type { NodeEvent, NodeTrace } from "../../shared/replica/observe/events.ts";
 import { removalLine } from "../support/terminal/shell-text.ts";
 import { nodeLine } from "./node-line.ts";
 import type { ProcessSettings } from "./process-settings.ts";

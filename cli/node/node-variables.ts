@@ -2,7 +2,7 @@ import type { Option } from "commander";
 import { Command } from "commander";
 import { parseTimings } from "../../shared/config/timings.ts";
 import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
-import { defaultTimings } from "../../shared/node/defaults.ts";
+import { defaultTimings } from "../../shared/replica/defaults.ts";
 import { warn } from "../../shared/text/warn.ts";
 import {
   essentialMisses,

@@ -1,4 +1,4 @@
-import { KEEP_ONE_CLUSTER } from "../../shared/node/peers/identity/auto-join-advice.ts";
+import { KEEP_ONE_CLUSTER } from "../../shared/membership/identity/auto-join-advice.ts";
 
 /** Decides what a node without a cluster does under `--auto-join` (docs/internals/bootstrap.md#auto-join). Pure. */
 

@@ -1,9 +1,9 @@
-import type { SurveyingNode } from "../../shared/node/auto-join.ts";
-import { failureOfError } from "../../shared/node/peers/health/peer-health.ts";
-import { refusalBy, unreadableRefusal } from "../../shared/node/peers/identity/peer-refusals.ts";
-import type { TransportReply } from "../../shared/node/ports.ts";
-import type { Introduction } from "../../shared/node/wire/messages.ts";
-import { decodeResponse, encodeExchange } from "../../shared/node/wire/wire.ts";
+import { failureOfError } from "../../shared/health/peers/peer-health.ts";
+import type { SurveyingNode } from "../../shared/membership/auto-join.ts";
+import { refusalBy, unreadableRefusal } from "../../shared/membership/identity/peer-refusals.ts";
+import type { Introduction } from "../../shared/peers/wire/exchange.ts";
+import { decodeResponse, encodeExchange } from "../../shared/peers/wire/wire.ts";
+import type { TransportReply } from "../../shared/replica/ports.ts";
 import type { SurveyResult } from "./decision.ts";
 
 /** Asks every address in the peer list which cluster it is in, without asking to join. Never rejects. */

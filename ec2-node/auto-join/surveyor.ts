@@ -1,8 +1,8 @@
-import type { AutoJoinPlan, SurveyingNode, Surveyor } from "../../shared/node/auto-join.ts";
+import type { AutoJoinPlan, SurveyingNode, Surveyor } from "../../shared/membership/auto-join.ts";
 import {
   REMOVAL_NEEDS_QUORUM,
   withFittingAdvice,
-} from "../../shared/node/peers/identity/auto-join-advice.ts";
+} from "../../shared/membership/identity/auto-join-advice.ts";
 import { httpsAddress } from "../../shared/protocol/https-address.ts";
 import type { Decision, SurveyResult } from "./decision.ts";
 import { decide } from "./decision.ts";

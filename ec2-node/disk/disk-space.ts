@@ -1,5 +1,5 @@
 import { statfsSync } from "node:fs";
-import type { DiskSpace } from "../../shared/node/ports.ts";
+import type { DiskSpace } from "../../shared/replica/ports.ts";
 import type { NodeStorage } from "./storage.ts";
 
 /** Returns the node's disk usage. `quota` is the size limit of its data in bytes, or null for the file system's size. */

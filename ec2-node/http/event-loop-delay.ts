@@ -1,4 +1,4 @@
-import { DurationHistogram } from "../../shared/node/observe/duration-histogram.ts";
+import { DurationHistogram } from "../../shared/replica/observe/duration-histogram.ts";
 
 /** A stall is underestimated by at most this much. A shorter interval would cost an idle node more CPU time. */
 const INTERVAL_MS = 100;

@@ -1,5 +1,5 @@
 import { isIP, SocketAddress } from "node:net";
-import { plainIp } from "../../shared/node/peers/discovery/announced-address.ts";
+import { plainIp } from "../../shared/membership/discovery/announced-address.ts";
 import { isLoopback } from "../../shared/util/loopback.ts";
 import { ownAddresses } from "../options/self.ts";
 import { peerNames } from "../peers/name-lookup.ts";

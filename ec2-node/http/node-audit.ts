@@ -1,6 +1,6 @@
 import type { AuditedAction } from "../../shared/http/context.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
-import type { Metric } from "../../shared/node/observe/metrics.ts";
+import type { Metric } from "../../shared/replica/observe/metrics.ts";
 
 /** An audit log. Its methods must not throw. */
 export interface NodeAudit {

@@ -1,4 +1,5 @@
-import type { RequestTiming, WaitState } from "../../shared/node/api.ts";
+import type { WaitState } from "../../shared/health/status.ts";
+import type { RequestTiming } from "../../shared/replica/requests.ts";
 
 export const SLOW_MS = 1000;
 /** A route gets one line for each main cause in this time. */

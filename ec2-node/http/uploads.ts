@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { CLIENT_BODY_LIMIT_BYTES, LARGE_BODY_BYTES } from "../../shared/http/limits.ts";
-import { DEFAULT_MAX_WAITING_BYTES } from "../../shared/node/defaults.ts";
+import { DEFAULT_MAX_WAITING_BYTES } from "../../shared/replica/defaults.ts";
 
 /** After this much silence, a large upload is dropped if another one needs its room. */
 const STALLED_MS = 3_000;

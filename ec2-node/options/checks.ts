@@ -1,6 +1,6 @@
 import { baseUrl } from "../../shared/config/base-url.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
-import type { JoinOptions } from "../../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../../shared/peers/wire/exchange.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
 import { MIN_LISTED_NODES } from "../auto-join/decision.ts";
 import { LOCAL_HOST } from "../defaults.ts";

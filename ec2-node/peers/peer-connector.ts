@@ -1,4 +1,4 @@
-import type { NodeEvent } from "../../shared/node/observe/events.ts";
+import type { NodeEvent } from "../../shared/replica/observe/events.ts";
 
 /** Calls of `connectSoon` come in bursts, so they are collected for this long, and then handled together. */
 const GATHER_MS = 50;

@@ -1,5 +1,5 @@
 import { bodyText } from "../../shared/http/json.ts";
-import type { ExchangeBody } from "../../shared/node/ports.ts";
+import type { ExchangeBody } from "../../shared/replica/ports.ts";
 import { decodeUtf8 } from "../../shared/util/decode-text.ts";
 
 /**

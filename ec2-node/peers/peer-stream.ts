@@ -2,9 +2,9 @@ import { request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
 import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
-import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
-import { MAX_PIPELINED_RPCS, TransportError } from "../../shared/node/ports.ts";
 import { USER_AGENT } from "../../shared/protocol/user-agent.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/replica/ports.ts";
+import { MAX_PIPELINED_RPCS, TransportError } from "../../shared/replica/ports.ts";
 import type { AnsweringPeers } from "./answering-peers.ts";
 import { peerNames } from "./name-lookup.ts";
 import {

@@ -4,10 +4,10 @@ import type { Guard } from "../../shared/http/access/auth.ts";
 import { guards } from "../../shared/http/access/auth.ts";
 import type { CredentialText } from "../../shared/http/access/credentials.ts";
 import { bodyTooLarge, RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
-import type { ExchangeReply } from "../../shared/node/api.ts";
-import { problemReply } from "../../shared/node/peers/transport/problem-reply.ts";
-import type { ExchangeBody } from "../../shared/node/ports.ts";
-import { MAX_PIPELINED_RPCS } from "../../shared/node/ports.ts";
+import { problemReply } from "../../shared/peers/problem-reply.ts";
+import type { ExchangeReply } from "../../shared/peers/wire/exchange.ts";
+import type { ExchangeBody } from "../../shared/replica/ports.ts";
+import { MAX_PIPELINED_RPCS } from "../../shared/replica/ports.ts";
 import {
   encodeFrame,
   PEER_PROTOCOL,

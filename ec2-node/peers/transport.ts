@@ -7,9 +7,9 @@ import { authorization } from "../../shared/http/access/auth.ts";
 import type { CredentialText } from "../../shared/http/access/credentials.ts";
 import { followedSecrets } from "../../shared/http/access/credentials.ts";
 import { RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
-import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
-import { TransportError } from "../../shared/node/ports.ts";
 import { USER_AGENT } from "../../shared/protocol/user-agent.ts";
+import type { ExchangeBody, Transport, TransportReply } from "../../shared/replica/ports.ts";
+import { TransportError } from "../../shared/replica/ports.ts";
 import { AnsweringPeers } from "./answering-peers.ts";
 import { peerNames } from "./name-lookup.ts";
 import {

@@ -1,10 +1,10 @@
 import type { FileHandle } from "node:fs/promises";
 import { open, unlink } from "node:fs/promises";
-import type { NodeRecorder } from "../../shared/node/observe/recorder.ts";
-import type { Clock } from "../../shared/node/ports.ts";
 import { LineWriter } from "../../shared/recording/record-line.ts";
 import { Recorder } from "../../shared/recording/recorder.ts";
 import { relayRecorder } from "../../shared/recording/relay-recorder.ts";
+import type { NodeRecorder } from "../../shared/replica/observe/recorder.ts";
+import type { Clock } from "../../shared/replica/ports.ts";
 import { RecordingDirectory } from "./recording-directory.ts";
 
 export interface FlightRecorderOptions {

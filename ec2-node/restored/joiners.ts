@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { BlockList, isIP } from "node:net";
 import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
-import type { ListedPeer } from "../../shared/node/node-options.ts";
+import type { ListedPeer } from "../../shared/replica/options.ts";
 import { isLoopback } from "../../shared/util/loopback.ts";
 import { LOCAL_HOST } from "../defaults.ts";
 import { ownAddresses, ownInterfaces } from "../options/self.ts";

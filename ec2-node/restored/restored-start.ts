@@ -1,7 +1,7 @@
 import { lookup } from "node:dns/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../../shared/errors.ts";
-import type { ListedPeer } from "../../shared/node/node-options.ts";
+import type { ListedPeer } from "../../shared/replica/options.ts";
 import type { SqlStorage } from "../../shared/storage/port.ts";
 import { isLoopback } from "../../shared/util/loopback.ts";
 import { DEFAULT_NODES } from "../defaults.ts";

@@ -1,6 +1,6 @@
 import type { ErrorCode } from "../../shared/error-codes.ts";
 import { CERTIFICATE_WARNING_MS } from "../../shared/http/observe/status-routes.ts";
-import type { NodeTrace } from "../../shared/node/observe/events.ts";
+import type { NodeTrace } from "../../shared/replica/observe/events.ts";
 import type { Identity } from "./identity.ts";
 import { identityOf, readTlsFiles, withdrawsTrust } from "./identity.ts";
 import type { TlsSettings } from "./settings.ts";

@@ -1,5 +1,5 @@
+import type { NumberedEvent } from "../../shared/health/observation.ts";
 import type { ObserveReply } from "../../shared/http/observe/observe-reply.ts";
-import type { NumberedEvent } from "../../shared/node/observe/recent-events.ts";
 
 export const HISTORY_MS = 60_000;
 /** If a node's next poll starts later than this after its last result, the time in between counts as not seen. */

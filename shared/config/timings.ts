@@ -1,5 +1,5 @@
-import type { Timings } from "../node/defaults.ts";
-import { MIN_HEARTBEATS_PER_ELECTION_TIMEOUT } from "../node/defaults.ts";
+import type { Timings } from "../replica/defaults.ts";
+import { MIN_HEARTBEATS_PER_ELECTION_TIMEOUT } from "../replica/defaults.ts";
 import { wholeNumber } from "./numbers.ts";
 import { usageError } from "./usage-error.ts";
 

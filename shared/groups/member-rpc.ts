@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../errors.ts";
-import type { Command } from "../node/state-machine/command.ts";
 import type { MethodAnswer } from "../protocol/object-calls.ts";
 import { publicMessage } from "../protocol/program-failure.ts";
+import type { Command } from "../replica/state-machine/command.ts";
 import type { IdempotencyKey } from "../storage/entry.ts";
 import type { MemberReply } from "./attempts.ts";
 

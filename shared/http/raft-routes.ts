@@ -1,4 +1,5 @@
-import type { ExchangeReply, SingleMessageType } from "../node/api.ts";
+import type { SingleMessageType } from "../peers/single-message.ts";
+import type { ExchangeReply } from "../peers/wire/exchange.ts";
 import { decodeUtf8 } from "../util/decode-text.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "./context.ts";
 import { readBody } from "./context.ts";

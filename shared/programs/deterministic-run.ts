@@ -1,5 +1,5 @@
-import { SeededRandom, seedOf } from "../node/state-machine/entry-random.ts";
 import type { LogIndex } from "../raft/types.ts";
+import { SeededRandom, seedOf } from "../replica/state-machine/entry-random.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import { isOffStack } from "./call-stack.ts";
 

@@ -5,7 +5,7 @@
 export interface IdempotencyKey {
   readonly id: string;
   readonly until: number;
-  /** @internal Identifies the write (node/dedup/fingerprint.ts). By default, the node computes it from the command. */
+  /** @internal Identifies the write (replica/dedup/fingerprint.ts). By default, the node computes it from the command. */
   readonly fingerprint?: number;
 }
 

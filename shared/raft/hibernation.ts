@@ -18,7 +18,7 @@ import type { LogIndex, NodeId, ReadIndexRequest, RequestVote } from "./types.ts
  * 4. It serves reads and runs timers only when its whole log is committed. The stored commit index may be old.
  * 5. Each start has its own range of rounds, so a late response to an earlier start confirms no read.
  *
- * Storage that was rolled back breaks the requirement. Members detect that (node/peers/identity/divergence-detector.ts).
+ * Storage that was rolled back breaks the requirement. Members detect that (membership/identity/divergence-detector.ts).
  */
 
 /** What a node has stored about the leader of its term. */

@@ -1,8 +1,8 @@
 import { InvariantViolation, RaftLiteError } from "../errors.ts";
-import type { NodeRecorder, Opening } from "../node/observe/recorder.ts";
-import type { Clock } from "../node/ports.ts";
 import { commitAtStart } from "../raft/start-commit.ts";
 import type { LogIndex, RaftTrace, Work } from "../raft/types.ts";
+import type { NodeRecorder, Opening } from "../replica/observe/recorder.ts";
+import type { Clock } from "../replica/ports.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import { blockStart, ContentHash } from "./content-hash.ts";
 import { PendingProgress } from "./pending-progress.ts";

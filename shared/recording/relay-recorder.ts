@@ -1,4 +1,4 @@
-import type { NodeRecorder } from "../node/observe/recorder.ts";
+import type { NodeRecorder } from "../replica/observe/recorder.ts";
 
 /** A recorder that forwards every call to `recorder` through `relay`. `relay` may drop the call or catch its errors. */
 export function relayRecorder(recorder: NodeRecorder, relay: (call: () => void) => void): NodeRecorder {

@@ -2,7 +2,7 @@ import type { Payload } from "./entry.ts";
 
 /**
  * The deletion of a group is one entry that empties the state. The cluster stays, so indexes and fencing tokens keep
- * rising. A node that applies the entry erases all that came before it, in one transaction (node/state-machine/eraser.ts).
+ * rising. A node that applies the entry erases all that came before it, in one transaction (replica/state-machine/eraser.ts).
  */
 
 /** Schema number of the command that deletes a group. It is large, to avoid the numbers that custom state machines choose. */

@@ -1,4 +1,4 @@
-import type { Command } from "../../shared/node/state-machine/command.ts";
+import type { Command } from "../../shared/replica/state-machine/command.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { durableObjectsAmong } from "../cluster/simulated-durable-object.ts";
 import { hasMajority, roleIn } from "../invariants/members.ts";

@@ -1,5 +1,6 @@
-import type { NodeApi, RequestOptions } from "../../shared/node/api.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { NodeApi } from "../../shared/node/api.ts";
+import type { RequestOptions } from "../../shared/replica/requests.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { Counts } from "../counts.ts";
 import type { CommittedLog } from "../invariants/committed-log.ts";
 import type { Report } from "../invariants/violation.ts";

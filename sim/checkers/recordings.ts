@@ -1,7 +1,5 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { NodeRecorder } from "../../shared/node/observe/recorder.ts";
-import type { Clock } from "../../shared/node/ports.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 import type { RecordingFile } from "../../shared/recording/read-recording.ts";
 import type { Position } from "../../shared/recording/record-line.ts";
@@ -9,6 +7,8 @@ import { LineWriter, placeOf } from "../../shared/recording/record-line.ts";
 import { Recorder } from "../../shared/recording/recorder.ts";
 import { relayRecorder } from "../../shared/recording/relay-recorder.ts";
 import { segmentFileName, shortStore } from "../../shared/recording/segment-name.ts";
+import type { NodeRecorder } from "../../shared/replica/observe/recorder.ts";
+import type { Clock } from "../../shared/replica/ports.ts";
 import { Random } from "../random.ts";
 
 /** The size of a recording's segment. It is small, so that even a short run fills several segments. */

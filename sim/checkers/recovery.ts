@@ -1,4 +1,4 @@
-import type { NodeStatus } from "../../shared/node/api.ts";
+import type { NodeStatus } from "../../shared/health/status.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 import { BACKSTOP_MS } from "../../worker/config/defaults.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";

@@ -1,4 +1,4 @@
-import { resultToJson } from "../../shared/node/state-machine/result-json.ts";
+import { resultToJson } from "../../shared/replica/state-machine/result-json.ts";
 import type { HistoryRecord } from "./history.ts";
 import type { Call, Model } from "./linearizability.ts";
 import { refute } from "./linearizability.ts";

@@ -1,8 +1,8 @@
-import { defaultTimings, labTimings } from "../../shared/node/defaults.ts";
-import type { ListedPeer } from "../../shared/node/node-options.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { RaftLimits } from "../../shared/raft/core.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
+import { defaultTimings, labTimings } from "../../shared/replica/defaults.ts";
+import type { ListedPeer } from "../../shared/replica/options.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { Random } from "../random.ts";
 import type { MachineOptions } from "./machine.ts";
 import { MachineClock } from "./machine-clock.ts";

@@ -1,4 +1,4 @@
-import type { Clock } from "../../shared/node/ports.ts";
+import type { Clock } from "../../shared/replica/ports.ts";
 import { DurableObjectClock } from "../../worker/platform/clock.ts";
 import type { Scheduler } from "./scheduler.ts";
 

@@ -1,5 +1,5 @@
-import type { Clock } from "../../shared/node/ports.ts";
 import { runDeterministically } from "../../shared/programs/deterministic-run.ts";
+import type { Clock } from "../../shared/replica/ports.ts";
 import type { Random } from "../random.ts";
 
 /** Calls `work` with `Date`, `Math.random` and the random functions of `crypto` replaced by a simulated machine's versions. */

@@ -1,19 +1,20 @@
 import { hasCode } from "../../shared/errors.ts";
+import { REMOVED } from "../../shared/membership/identity/peer-refusals.ts";
+import type { NodeOptions, Start } from "../../shared/membership/node-options.ts";
+import { EmbeddedNode } from "../../shared/node/embedded-node.ts";
+import { RaftNode } from "../../shared/node/node.ts";
+import type { JoinOptions } from "../../shared/peers/wire/exchange.ts";
+import type { ElectionPriority, RaftLimits } from "../../shared/raft/core.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
 import type {
   BacklogLimits,
   CompactionLimits,
   Timings,
   WriteQueueLimits,
-} from "../../shared/node/defaults.ts";
-import { RaftNode } from "../../shared/node/node.ts";
-import type { ListedPeer, NodeOptions, Start } from "../../shared/node/node-options.ts";
-import { REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
-import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
-import { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
-import type { JoinOptions } from "../../shared/node/wire/messages.ts";
-import type { ElectionPriority, RaftLimits } from "../../shared/raft/core.ts";
-import type { NodeId } from "../../shared/raft/types.ts";
+} from "../../shared/replica/defaults.ts";
+import type { ListedPeer } from "../../shared/replica/options.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/replica/ports.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import type { Random } from "../random.ts";
 import { keyWithoutValue, STORE_TABLES, storedState } from "../workloads/store/stored-state.ts";

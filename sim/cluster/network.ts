@@ -1,5 +1,5 @@
-import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/replica/ports.ts";
 import type { Counts } from "../counts.ts";
 import type { Random } from "../random.ts";
 import type { Scheduler } from "./scheduler.ts";

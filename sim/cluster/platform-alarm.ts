@@ -1,5 +1,5 @@
 import type { RaftNode } from "../../shared/node/node.ts";
-import type { AlarmReason } from "../../shared/node/node-options.ts";
+import type { AlarmReason } from "../../shared/replica/options.ts";
 import { DurableObjectAlarm } from "../../worker/durable-object/alarm.ts";
 import type { Random } from "../random.ts";
 import type { MachineClock } from "./machine-clock.ts";

@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import { defaultTimings } from "../../shared/node/defaults.ts";
+import { defaultTimings } from "../../shared/replica/defaults.ts";
 import type { Operation } from "../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/commands/operations.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";

@@ -1,8 +1,8 @@
+import type { NodeOptions } from "../../shared/membership/node-options.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
-import type { NodeOptions } from "../../shared/node/node-options.ts";
-import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { CLUSTER_VERSION_WITH_EXPIRY } from "../../shared/raft/cluster-version.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/replica/ports.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import { InstanceObserver } from "../invariants/instance-observer.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import type { MachineOptions } from "./machine.ts";

@@ -1,4 +1,4 @@
-import type { Host, Timer } from "../../shared/node/ports.ts";
+import type { Host, Timer } from "../../shared/replica/ports.ts";
 import { DurableObjectClock } from "../../worker/platform/clock.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import { PaceInvariant } from "../invariants/pace.ts";

@@ -1,6 +1,6 @@
 import type { RaftNode } from "../../shared/node/node.ts";
-import type { Clock } from "../../shared/node/ports.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { Clock } from "../../shared/replica/ports.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { Random } from "../random.ts";
 import type { ObservedDisk } from "./observed-disk.ts";
 import type { Scheduler } from "./scheduler.ts";

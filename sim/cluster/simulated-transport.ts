@@ -1,5 +1,10 @@
-import type { ExchangeBody, Transport, TransportFailure, TransportReply } from "../../shared/node/ports.ts";
-import { MAX_PIPELINED_RPCS, TransportError } from "../../shared/node/ports.ts";
+import type {
+  ExchangeBody,
+  Transport,
+  TransportFailure,
+  TransportReply,
+} from "../../shared/replica/ports.ts";
+import { MAX_PIPELINED_RPCS, TransportError } from "../../shared/replica/ports.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import type { MachineClock } from "./machine-clock.ts";
 import type { Endpoint } from "./network.ts";

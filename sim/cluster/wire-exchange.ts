@@ -1,6 +1,6 @@
-import type { ExchangeBody } from "../../shared/node/ports.ts";
-import { KnownHeads, unpackRequest } from "../../shared/node/wire/wire-packed.ts";
+import { KnownHeads, unpackRequest } from "../../shared/peers/wire/wire-packed.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
+import type { ExchangeBody } from "../../shared/replica/ports.ts";
 
 /** The fields of messages that the invariants check. */
 export interface WireMessage {

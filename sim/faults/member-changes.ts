@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import type { JoinOptions } from "../../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../../shared/peers/wire/exchange.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { pickMachine } from "../cluster/machine.ts";

@@ -1,5 +1,5 @@
 import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
-import { defaultTimings } from "../../shared/node/defaults.ts";
+import { defaultTimings } from "../../shared/replica/defaults.ts";
 import type { SimulatedCluster } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
 import { SimulatedNetwork } from "../cluster/network.ts";

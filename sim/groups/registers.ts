@@ -1,7 +1,7 @@
-import type { Command } from "../../shared/node/state-machine/command.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { MemoryStateMachine } from "../../shared/programs/define-state-machine.ts";
 import { defineStateMachine } from "../../shared/programs/define-state-machine.ts";
+import type { Command } from "../../shared/replica/state-machine/command.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { TransactionResult } from "../../shared/store/commands/transaction.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../shared/store/commands/transaction.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";

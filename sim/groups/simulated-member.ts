@@ -5,7 +5,7 @@ import type { GroupHost } from "../../shared/groups/host.ts";
 import type { CommandRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
 import { errorAnswer } from "../../shared/groups/member-rpc.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import { originOfCall } from "../../shared/storage/entry.ts";
 import type { SimulatedCluster } from "../cluster/machine.ts";
 import type { SimulatedDurableObject } from "../cluster/simulated-durable-object.ts";

@@ -3,7 +3,7 @@ import type { MemberAttempt } from "../../shared/groups/attempts.ts";
 import { Failover } from "../../shared/groups/failover.ts";
 import type { MemberAnswer } from "../../shared/groups/member-rpc.ts";
 import { errorAnswer, replyOf } from "../../shared/groups/member-rpc.ts";
-import type { Command } from "../../shared/node/state-machine/command.ts";
+import type { Command } from "../../shared/replica/state-machine/command.ts";
 import type { IdempotencyKey } from "../../shared/storage/entry.ts";
 import { originOfCall } from "../../shared/storage/entry.ts";
 import type { Outcome } from "../checkers/history.ts";

@@ -1,6 +1,6 @@
-import { resultToJson } from "../../shared/node/state-machine/result-json.ts";
 import { isRefusal } from "../../shared/protocol/refusal.ts";
 import type { LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
+import { resultToJson } from "../../shared/replica/state-machine/result-json.ts";
 import type { LogEntry, Origin } from "../../shared/storage/entry.ts";
 import { CHANGE_SCHEMA } from "../../shared/storage/entry.ts";
 import type { Report } from "./violation.ts";

@@ -1,7 +1,7 @@
-import type { NodeStatus } from "../../shared/node/api.ts";
-import type { NodeEvent } from "../../shared/node/observe/events.ts";
-import type { ExchangeBody } from "../../shared/node/ports.ts";
+import type { NodeStatus } from "../../shared/health/status.ts";
 import type { LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
+import type { NodeEvent } from "../../shared/replica/observe/events.ts";
+import type { ExchangeBody } from "../../shared/replica/ports.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { DiskContent } from "../cluster/observed-disk.ts";
 import { readExchange } from "../cluster/wire-exchange.ts";

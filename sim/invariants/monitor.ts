@@ -1,13 +1,13 @@
 import { InvariantViolation } from "../../shared/errors.ts";
-import type { NodeStatus } from "../../shared/node/api.ts";
-import type { NodeEvent } from "../../shared/node/observe/events.ts";
-import type { ExchangeBody } from "../../shared/node/ports.ts";
+import type { NodeStatus } from "../../shared/health/status.ts";
 import {
   CLUSTER_VERSION_WITH_CHANGES,
   CLUSTER_VERSION_WITH_GROUPS,
   FIRST_CLUSTER_VERSION,
 } from "../../shared/raft/cluster-version.ts";
 import type { CampaignCause, LogIndex, NodeId } from "../../shared/raft/types.ts";
+import type { NodeEvent } from "../../shared/replica/observe/events.ts";
+import type { ExchangeBody } from "../../shared/replica/ports.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import { BOOTS_PER_GENERATION, MachineNames, machineOrigin, nodeIdOf } from "../cluster/machine-names.ts";
 import type { DiskContent } from "../cluster/observed-disk.ts";

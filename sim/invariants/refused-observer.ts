@@ -1,6 +1,6 @@
-import type { NodeEvent } from "../../shared/node/observe/events.ts";
-import type { ExchangeBody } from "../../shared/node/ports.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
+import type { NodeEvent } from "../../shared/replica/observe/events.ts";
+import type { ExchangeBody } from "../../shared/replica/ports.ts";
 import { readExchange } from "../cluster/wire-exchange.ts";
 import type { MachineObserver, Monitor } from "./monitor.ts";
 

@@ -1,4 +1,4 @@
-import type { NodeStatus } from "../../shared/node/api.ts";
+import type { NodeStatus } from "../../shared/health/status.ts";
 import type { LogIndex } from "../../shared/raft/types.ts";
 import type { DiskContent } from "../cluster/observed-disk.ts";
 import type { Report } from "./violation.ts";

@@ -1,5 +1,5 @@
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { ObjectMachine } from "../../shared/programs/objects/object-machine.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { duringFaults } from "../cluster/world.ts";
 import type { Faults } from "../faults/faults.ts";

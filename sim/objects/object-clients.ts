@@ -1,5 +1,5 @@
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { isRefusal } from "../../shared/protocol/refusal.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { Clients, HistoryRecord, Operation } from "../checkers/history.ts";
 import type { SequentialModel } from "../checkers/sequential-model.ts";
 import { refuteHistory } from "../checkers/sequential-model.ts";

@@ -1,7 +1,7 @@
-import type { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { EmbeddedNode } from "../../shared/node/embedded-node.ts";
 import { readHead } from "../../shared/programs/objects/change-entry.ts";
 import { isRefusal } from "../../shared/protocol/refusal.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import { DELETION_SCHEMA } from "../../shared/storage/deletion.ts";
 import { CHANGE_SCHEMA, SESSION_SCHEMA } from "../../shared/storage/entry.ts";
 import { alignClocks, RING_MS, runWithin, withoutLeader } from "../checkers/due-times.ts";

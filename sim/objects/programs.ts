@@ -1,9 +1,9 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { MemoryStateMachine } from "../../shared/programs/define-state-machine.ts";
 import { defineStateMachine } from "../../shared/programs/define-state-machine.ts";
 import { defineObject } from "../../shared/programs/objects/define-object.ts";
 import type { Migration } from "../../shared/programs/objects/object-program.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 
 /**
  * The releases of one program, which keeps registers:

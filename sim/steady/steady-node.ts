@@ -1,9 +1,9 @@
 import { DatabaseSync } from "node:sqlite";
-import { defaultTimings } from "../../shared/node/defaults.ts";
 import { RaftNode } from "../../shared/node/node.ts";
-import type { NodeEventSink } from "../../shared/node/observe/events.ts";
-import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
+import { defaultTimings } from "../../shared/replica/defaults.ts";
+import type { NodeEventSink } from "../../shared/replica/observe/events.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/replica/ports.ts";
 import { SqliteStorage } from "../../shared/storage/sqlite.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";

@@ -1,5 +1,5 @@
 import type { RaftNode } from "../../shared/node/node.ts";
-import type { NodeEvent } from "../../shared/node/observe/events.ts";
+import type { NodeEvent } from "../../shared/replica/observe/events.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
 import { SimulatedNetwork } from "../cluster/network.ts";
 import { Scheduler } from "../cluster/scheduler.ts";

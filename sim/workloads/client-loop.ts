@@ -1,4 +1,4 @@
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { Clients, History, HistoryRecord, Operation, Outcome } from "../checkers/history.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import type { IdlePeriods } from "../faults/idle-periods.ts";

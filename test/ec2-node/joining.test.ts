@@ -2,8 +2,9 @@ import { expect, test, vi } from "vitest";
 import { IS_PROTECTED } from "../../ec2-node/http/protection.ts";
 import type { JoiningNode } from "../../ec2-node/join-cluster.ts";
 import { followJoining } from "../../ec2-node/join-cluster.ts";
-import type { MemberStatus, NodeStatus } from "../../shared/node/api.ts";
-import type { NodeTrace } from "../../shared/node/observe/events.ts";
+import type { NodeStatus } from "../../shared/health/status.ts";
+import type { MemberStatus } from "../../shared/replica/messages.ts";
+import type { NodeTrace } from "../../shared/replica/observe/events.ts";
 
 const time = { now: 0 };
 

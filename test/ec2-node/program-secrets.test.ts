@@ -8,10 +8,10 @@ import { connect } from "../../shared/client/object/connect.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { webHost } from "../../shared/http/host.ts";
 import { problemReply } from "../../shared/http/reply.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { defineStateMachine } from "../../shared/programs/define-state-machine.ts";
 import { defineObject } from "../../shared/programs/objects/define-object.ts";
 import { createIdempotencyKey } from "../../shared/protocol/idempotency-key.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 
 const root = mkdtempSync(join(tmpdir(), "raft-lite-secrets-"));
 afterAll(() => rmSync(root, { recursive: true }));

@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import type { StartNodeOptions } from "../../ec2-node/start-node-options.ts";
 import { readStartNodeOptions } from "../../ec2-node/start-node-options.ts";
-import { labTimings } from "../../shared/node/defaults.ts";
+import { labTimings } from "../../shared/replica/defaults.ts";
 
 describe("invalid options are refused in one line", () => {
   const good = { id: "A", dataDir: "somewhere" };

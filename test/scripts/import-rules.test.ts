@@ -1,4 +1,3 @@
-import { posix } from "node:path";
 import { describe, expect, test } from "vitest";
 import { refusedImports } from "../../scripts/import-rules.ts";
 
@@ -13,7 +12,7 @@ describe("allowed imports", () => {
     ["shared/storage/log.ts", value("../raft/types.ts")],
     ["shared/store/key-value-store.ts", value("../storage/entry.ts")],
     ["shared/store/key-value-store.ts", value("../raft/types.ts")],
-    ["shared/store/key-value-store.ts", type("../node/state-machine/state-machine.ts")],
+    ["shared/store/key-value-store.ts", type("../replica/state-machine/state-machine.ts")],
     ["shared/node/node.ts", value("../storage/log.ts")],
     ["shared/node/node.ts", value("../raft/raft.ts")],
     ["shared/http/handler.ts", value("../node/node.ts")],
@@ -64,62 +63,30 @@ describe("forbidden imports", () => {
     ["exports/node-host.ts", value("../cli/main.ts"), "exports may not import cli/main.ts"],
     // The Raft algorithm in shared/raft must not import the other layers.
     ["shared/raft/raft.ts", value("../storage/log.ts"), "shared/raft may not import shared/storage/log.ts"],
-    ["shared/raft/raft.ts", type("../node/ports.ts"), "shared/raft may not import shared/node/ports.ts"],
+    [
+      "shared/raft/raft.ts",
+      type("../replica/ports.ts"),
+      "shared/raft may not import shared/replica/ports.ts",
+    ],
     ["shared/raft/raft.ts", value("itty-router"), "shared/raft may not import itty-router"],
     ["shared/raft/quorum/joint.ts", value("../../store/store.ts"), "may not import shared/store/store.ts"],
     // Each layer of shared/ imports only lower layers.
-    ["shared/storage/log.ts", value("../node/ports.ts"), "may not import shared/node/ports.ts"],
+    ["shared/storage/log.ts", value("../replica/ports.ts"), "may not import shared/replica/ports.ts"],
     ["shared/storage/log.ts", value("../store/store.ts"), "may not import shared/store/store.ts"],
     ["shared/store/key-value-store.ts", value("../node/node.ts"), "may not import shared/node/node.ts"],
-    [
-      "shared/store/key-value-store.ts",
-      value("../node/state-machine/state-machine.ts"),
-      "may import only types from",
-    ],
-    [
-      "shared/store/key-value-store.ts",
-      `import { type A } from "../node/state-machine/state-machine.ts";\n`,
-      "only types from",
-    ],
-    ["shared/store/commands/formats.ts", type("../key-space/key-space.ts"), "lies in a higher layer"],
-    ["shared/store/tables/key-tables.ts", type("../memory/key-record.ts"), "lies in a higher layer"],
-    ["shared/store/locks/locks.ts", value("../transactions/transactions.ts"), "lies in a higher layer"],
-    ["shared/store/helpers.ts", "", "lies in no layer"],
     ["shared/node/node.ts", value("../store/store.ts"), "may not import shared/store/store.ts"],
     ["shared/node/node.ts", type("../http/handler.ts"), "may not import shared/http/handler.ts"],
     ["shared/http/handler.ts", value("../client/client.ts"), "may not import shared/client/client.ts"],
     ["shared/client/client.ts", type("../http/replies.ts"), "may not import shared/http/replies.ts"],
     ["shared/client/client.ts", type("../node/node.ts"), "may not import shared/node/node.ts"],
-    [
-      "shared/client/transport/perform.ts",
-      type("../calls/entry.ts"),
-      "lies in a higher layer of shared/client",
-    ],
-    [
-      "shared/client/session/register.ts",
-      value("../lock/lock.ts"),
-      "lies in a higher layer of shared/client",
-    ],
     ["shared/errors.ts", value("./raft/types.ts"), "may not import shared/raft/types.ts"],
     ["shared/util/json.ts", value("../raft/types.ts"), "may not import shared/raft/types.ts"],
-    ["shared/util/json.ts", value("../protocol/ids.ts"), "lies in a higher layer"],
+    ["shared/recording/recorder.ts", value("../replica/ports.ts"), "may import only types from"],
+    ["shared/recording/recorder.ts", `import { type A } from "../replica/ports.ts";\n`, "only types from"],
     ["shared/attic/old.ts", value("../raft/types.ts"), "lies in no layer"],
-    ["shared/node/context/node-context.ts", type("../peers/peers.ts"), "lies in a higher layer"],
     ["shared/node/node.ts", type("../programs/state-form.ts"), "may not import shared/programs"],
     ["shared/programs/state-form.ts", type("../node/node.ts"), "may not import shared/node/node.ts"],
-    ["worker/loose.ts", "", "lies in no layer"],
-    ...["cli", "cli/support", "cli/lab", "cli/ec2"].map((folder) => [
-      `${folder}/loose.ts`,
-      "",
-      "lies in no layer",
-    ]),
     ["cli/ec2/commands/up.ts", value("../bundle/this-instance.ts"), "may not import"],
-    ["shared/node/loose.ts", value("./ports.ts"), "lies in no layer"],
-    // Peer admission is a separate layer of pure functions, so it must not import the node's context or ports.
-    ["shared/node/peers/admission/checks.ts", type("../../context/node-context.ts"), "may not import"],
-    ["shared/node/peers/admission/checks.ts", type("../../ports.ts"), "may not import"],
-    ["shared/node/peers/admission/checks.ts", value("../identity/rollback-detector.ts"), "only types from"],
-    ["shared/node/peers/identity/out-text.ts", value("../admission/checks.ts"), "lies in a higher layer"],
     // shared/ must run on every platform, so it may not import platform-specific modules.
     ...[
       "raft/raft.ts",
@@ -157,64 +124,6 @@ describe("forbidden imports", () => {
     ["sim/main.ts", value("../test/helpers.ts"), "may not import test/helpers.ts"],
   ])("the import check rejects this import in %s: %s", (file, source, reason) => {
     expect(refusedImports(file!, source!)).toEqual([expect.stringContaining(reason!)]);
-  });
-});
-
-test.each([
-  ["worker", "platform config http peers durable-object front groups ."],
-  ["cli", "support/cluster certs backup kv lock verify chaos node start service lab/evidence commands ."],
-  ["cli", "support/cluster certs start ec2/plan commands"],
-  ["cli/support", "terminal process arguments cluster"],
-  ["cli/lab", "evidence harness cluster scenarios failures report class"],
-  ["cli/ec2", "plan aws apply preflight context nodes lab commands"],
-  ["shared/node", "log dedup state-machine"],
-  ["shared/programs", ". objects"],
-])("in %s, a folder may import only from folders that precede it in this order: %s", (parent, order) => {
-  const folders = order.split(" ").map((name) => posix.join(parent, name));
-  const refusals = (from: string, to: string) =>
-    refusedImports(`${from}/main.ts`, type(`./${posix.relative(from, `${to}/main.ts`)}`));
-  for (const [rank, higher] of folders.entries()) {
-    for (const lower of folders.slice(0, rank)) {
-      expect(refusals(higher, lower)).toEqual([]);
-      expect(refusals(lower, higher)).toEqual([expect.stringContaining(`${higher}/main.ts`)]);
-    }
-  }
-});
-
-describe("the layer order inside a folder", () => {
-  const order = ["port.ts", "low", ["left", "right"], "low/high", "."];
-  const layers = [{ path: "house", order }];
-
-  test.each([
-    ["house/low/a.ts", "./b.ts"],
-    ["house/low/a.ts", "../port.ts"],
-    ["house/left/a.ts", "../right/b.ts"],
-    ["house/right/a.ts", "../left/b.ts"],
-    ["house/low/high/a.ts", "../../left/b.ts"],
-    ["house/main.ts", "./low/high/a.ts"],
-    ["house/main.ts", "./other.ts"],
-  ])("%s may import %s", (file, specifier) => {
-    expect(refusedImports(file, value(specifier), layers)).toEqual([]);
-  });
-
-  test.each([
-    ["house/port.ts", "./main.ts"],
-    ["house/low/a.ts", "../left/b.ts"],
-    ["house/low/a.ts", "./high/b.ts"],
-    ["house/left/a.ts", "../main.ts"],
-    ["house/main.ts", "./attic/a.ts"],
-  ])("%s may not import %s, not even its types", (file, specifier) => {
-    for (const source of [value(specifier), type(specifier)]) {
-      expect(refusedImports(file, source, layers)).toEqual([
-        expect.stringContaining("lies in a higher layer of house"),
-      ]);
-    }
-  });
-
-  test("a folder that is missing from the layer order is rejected", () => {
-    expect(refusedImports("house/attic/a.ts", "", layers)).toEqual([
-      expect.stringContaining("lies in no layer"),
-    ]);
   });
 });
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
 import type { Clients, Operation } from "../../sim/checkers/history.ts";

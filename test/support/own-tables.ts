@@ -1,4 +1,4 @@
-import type { StateMachine, StateTables } from "../../shared/node/state-machine/state-machine.ts";
+import type { StateMachine, StateTables } from "../../shared/replica/state-machine/state-machine.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { DurableStorage, SqlStorage } from "../../shared/storage/port.ts";
 import { isReserved, quoteName } from "../../shared/storage/table-names.ts";

@@ -1,6 +1,6 @@
 import { runInDurableObject } from "cloudflare:test";
 import { afterEach, expect, it, vi } from "vitest";
-import type { NodeStatus } from "../../shared/node/api.ts";
+import type { NodeStatus } from "../../shared/health/status.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import type { RaftObject } from "../../worker/durable-object/create-raft-object.ts";

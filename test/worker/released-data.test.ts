@@ -1,9 +1,9 @@
 import { runInDurableObject } from "cloudflare:test";
 import { expect, inject, it } from "vitest";
-import type { Frame } from "../../shared/node/snapshots/frames.ts";
-import { SnapshotFrameReader } from "../../shared/node/snapshots/frames.ts";
-import { restoreBackup } from "../../shared/node/snapshots/restore.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { Frame } from "../../shared/replica/snapshots/frames.ts";
+import { SnapshotFrameReader } from "../../shared/replica/snapshots/frames.ts";
+import { restoreBackup } from "../../shared/replica/snapshots/restore.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { fromBase64 } from "../../shared/util/base64.ts";
 import { readConfig } from "../../worker/config/config.ts";

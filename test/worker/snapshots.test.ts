@@ -1,11 +1,11 @@
 import { runInDurableObject } from "cloudflare:test";
 import { expect, test } from "vitest";
-import type { Frame, SnapshotEnd, SnapshotHead } from "../../shared/node/snapshots/frames.ts";
-import { SnapshotFrameReader } from "../../shared/node/snapshots/frames.ts";
-import { IncomingTables } from "../../shared/node/snapshots/incoming-tables.ts";
-import { applyAll, openApplier } from "../../shared/node/snapshots/offline.ts";
-import { readSnapshot } from "../../shared/node/snapshots/snapshot.ts";
-import { decodeRows, encodeRows } from "../../shared/node/wire/packed-rows.ts";
+import { decodeRows, encodeRows } from "../../shared/replica/codec/packed-rows.ts";
+import type { Frame, SnapshotEnd, SnapshotHead } from "../../shared/replica/snapshots/frames.ts";
+import { SnapshotFrameReader } from "../../shared/replica/snapshots/frames.ts";
+import { IncomingTables } from "../../shared/replica/snapshots/incoming-tables.ts";
+import { applyAll, openApplier } from "../../shared/replica/snapshots/offline.ts";
+import { readSnapshot } from "../../shared/replica/snapshots/snapshot.ts";
 import type { UncountedEntry } from "../../shared/storage/entry.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
 import { recordInstalledSnapshot } from "../../shared/storage/install-snapshot.ts";

@@ -1,7 +1,7 @@
 import { usageError } from "../../shared/config/usage-error.ts";
-import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
-import type { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { EmbeddedNode } from "../../shared/node/embedded-node.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/replica/ports.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import type { KnownOptions } from "../../shared/util/known-options.ts";
 import { refuseUnknownOptions } from "../config/check-options.ts";

@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import { GROUP_ADVICE } from "../../shared/node/peers/identity/out-text.ts";
+import { GROUP_ADVICE } from "../../shared/membership/identity/out-text.ts";
 import { damaged } from "../../shared/storage/entry-row.ts";
 
 /**

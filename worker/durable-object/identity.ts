@@ -1,4 +1,4 @@
-import type { NodeOptions } from "../../shared/node/node-options.ts";
+import type { NodeOptions } from "../../shared/membership/node-options.ts";
 import type { Config } from "../config/config.ts";
 import type { Environment } from "../config/load-environment.ts";
 import { PeerBackoff } from "../peers/peer-backoff.ts";

@@ -1,4 +1,4 @@
-import type { NodeEvent } from "../../shared/node/observe/events.ts";
+import type { NodeEvent } from "../../shared/replica/observe/events.ts";
 import type { PlatformStorage } from "../platform/platform-types.ts";
 
 const KEY = "lost-leader";

@@ -1,6 +1,6 @@
 import type { NodeApi } from "../../shared/node/api.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
-import { noLeaderError } from "../../shared/node/requests/refusals.ts";
+import { noLeaderError } from "../../shared/replica/refusals.ts";
 import { LEADERLESS_HEADER } from "../http/headers.ts";
 
 const POLL_MS = 10;

@@ -1,5 +1,5 @@
-import type { NodeEvent } from "../../shared/node/observe/events.ts";
-import { LogLines } from "../../shared/node/observe/log-lines.ts";
+import { LogLines } from "../../shared/health/log/log-lines.ts";
+import type { NodeEvent } from "../../shared/replica/observe/events.ts";
 import type { Config } from "../config/config.ts";
 
 export type DurableObjectLog = Pick<LogLines, "report" | "count" | "poll">;

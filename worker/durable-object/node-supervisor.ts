@@ -2,10 +2,11 @@ import type { ErrorCode } from "../../shared/error-codes.ts";
 import { hasCode, RaftLiteError } from "../../shared/errors.ts";
 import { limitError } from "../../shared/groups/platform-error.ts";
 import { httpError } from "../../shared/http/http-error.ts";
-import type { AlarmReason, NodeOptions } from "../../shared/node/node-options.ts";
-import { NOT_A_MEMBER, REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
-import type { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { NOT_A_MEMBER, REMOVED } from "../../shared/membership/identity/peer-refusals.ts";
+import type { NodeOptions } from "../../shared/membership/node-options.ts";
+import type { EmbeddedNode } from "../../shared/node/embedded-node.ts";
+import type { AlarmReason } from "../../shared/replica/options.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import { existingTables } from "../../shared/storage/schema.ts";
 import { printable } from "../../shared/text/printable.ts";
 import {

@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import type { NodeApi, NodeStatus } from "../../shared/node/api.ts";
+import type { NodeStatus } from "../../shared/health/status.ts";
+import type { NodeApi } from "../../shared/node/api.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { LeaderOperations } from "./leader-wait.ts";
 

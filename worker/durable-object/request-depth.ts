@@ -1,4 +1,4 @@
-import type { RequestDepth } from "../../shared/node/ports.ts";
+import type { RequestDepth } from "../../shared/replica/ports.ts";
 import { DEPTH_RESET_THRESHOLD, MAX_REQUEST_DEPTH } from "../config/defaults.ts";
 
 /**

@@ -2,7 +2,7 @@ import { webHost } from "../../shared/http/host.ts";
 import { bodyText } from "../../shared/http/json.ts";
 import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "../../shared/http/limits.ts";
 import { parseBodyArgument } from "../../shared/http/object/method-call.ts";
-import { decodeArgument, encodeCommand } from "../../shared/node/state-machine/command-text.ts";
+import { decodeArgument, encodeCommand } from "../../shared/replica/state-machine/command-text.ts";
 import { drainingHost } from "../http/drain.ts";
 import type { GroupMachine } from "./handle.ts";
 import { isUpgrade, parseSocketArgument } from "./remote-watches.ts";

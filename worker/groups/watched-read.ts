@@ -1,6 +1,6 @@
 import { httpError } from "../../shared/http/http-error.ts";
-import { copyArgument } from "../../shared/node/state-machine/command-text.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { copyArgument } from "../../shared/replica/state-machine/command-text.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import { stateFromText, stateToText } from "../../shared/util/state-text.ts";
 import { MAX_WATCH_LENGTH } from "./defaults.ts";
 import type { GroupMachine } from "./handle.ts";

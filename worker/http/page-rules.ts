@@ -1,9 +1,9 @@
+import { RefusalFilter } from "../../shared/health/log/refusal-filter.ts";
 import { credentialTest } from "../../shared/http/access/auth.ts";
 import { isMarked } from "../../shared/http/browser/browser-request.ts";
 import type { PageRules } from "../../shared/http/browser/page-rules.ts";
 import { isProbe } from "../../shared/http/browser/page-rules.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
-import { RefusalFilter } from "../../shared/node/observe/refusal-filter.ts";
 import type { Config } from "../config/config.ts";
 
 const VARIABLES = { "allow-origin": "RAFT_ALLOW_ORIGIN", "host-name": "RAFT_HOST_NAME" } as const;

@@ -1,6 +1,6 @@
-import type { ListedPeer } from "../../shared/node/node-options.ts";
 import { DURABLE_OBJECT_BASE } from "../../shared/protocol/durable-object-base.ts";
 import { nodeIdProblem } from "../../shared/protocol/ids.ts";
+import type { ListedPeer } from "../../shared/replica/options.ts";
 import type { Config } from "../config/config.ts";
 
 /**

@@ -1,4 +1,4 @@
-import type { NodeStatus } from "../../shared/node/api.ts";
+import type { NodeStatus } from "../../shared/health/status.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 import type { ConfiguredNode } from "../config/config.ts";
 import type { Addresses } from "./addresses.ts";

@@ -1,5 +1,5 @@
 import { classifyError, forbidsRetry } from "../../shared/groups/platform-error.ts";
-import { TransportError } from "../../shared/node/ports.ts";
+import { TransportError } from "../../shared/replica/ports.ts";
 import { logFailedRequest } from "../platform/platform-log.ts";
 
 /** The first pause after a Durable Object was overloaded. Each further refusal doubles it, up to the maximum. */

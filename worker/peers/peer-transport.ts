@@ -1,9 +1,9 @@
 import { messageOf } from "../../shared/errors.ts";
 import { authorization } from "../../shared/http/access/auth.ts";
 import { parseSecrets } from "../../shared/http/access/credentials.ts";
-import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
-import { TransportError } from "../../shared/node/ports.ts";
 import { USER_AGENT } from "../../shared/protocol/user-agent.ts";
+import type { ExchangeBody, Transport, TransportReply } from "../../shared/replica/ports.ts";
+import { TransportError } from "../../shared/replica/ports.ts";
 import { MAX_CONNECTIONS } from "../config/defaults.ts";
 import type { PeerStub } from "../platform/platform-types.ts";
 import type { Addresses } from "./addresses.ts";

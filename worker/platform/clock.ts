@@ -1,4 +1,4 @@
-import type { Clock, Timer } from "../../shared/node/ports.ts";
+import type { Clock, Timer } from "../../shared/replica/ports.ts";
 
 /** The platform's clock and timer. */
 export interface PlatformTime {

@@ -1,4 +1,4 @@
-import type { Timer } from "../../shared/node/ports.ts";
+import type { Timer } from "../../shared/replica/ports.ts";
 
 /** A timer that keeps its deadline, but has no timeout pending while it is paused. */
 export class PausableTimer implements Timer {

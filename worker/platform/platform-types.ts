@@ -1,4 +1,4 @@
-import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/replica/ports.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
 import type { Location } from "./locations.ts";
 

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { MemberStatus } from "../../../shared/node/api.ts";
+import type { MemberStatus } from "../../../shared/replica/messages.ts";
 import type { Issuer } from "../../certs/issue.ts";
 import { createCa, issueCertificate } from "../../certs/issue.ts";
 import { membersAt } from "../../support/cluster/member-requests.ts";

@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { MemberStatus } from "../../../shared/node/api.ts";
+import type { MemberStatus } from "../../../shared/replica/messages.ts";
 import { parseJson } from "../../../shared/util/json.ts";
 import { askOnInstance } from "../aws/remote.ts";
 import type { DeployContext } from "../context/deploy-context.ts";

@@ -1,4 +1,4 @@
-import type { MemberStatus } from "../../../shared/node/api.ts";
+import type { MemberStatus } from "../../../shared/replica/messages.ts";
 import type { JsonRequest } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
 import { failure } from "./reply-text.ts";

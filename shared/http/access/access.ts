@@ -1,4 +1,4 @@
-import type { LogLine } from "../../node/api.ts";
+import type { LogLine } from "../../health/status.ts";
 import { LOCK_KEYS } from "../../protocol/own-keys.ts";
 import { quote } from "../../store/keys/quote.ts";
 import { httpError } from "../http-error.ts";

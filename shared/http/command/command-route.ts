@@ -1,6 +1,6 @@
-import type { CommandOutcome, ReadPoint, RequestOptions } from "../../node/api.ts";
-import { sentAs } from "../../node/dedup/fingerprint.ts";
-import { resultToJson } from "../../node/state-machine/result-json.ts";
+import { sentAs } from "../../replica/dedup/fingerprint.ts";
+import type { CommandOutcome, ReadPoint, RequestOptions } from "../../replica/requests.ts";
+import { resultToJson } from "../../replica/state-machine/result-json.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import { showValue } from "../../store/commands/results.ts";
 import { acceptCommand } from "../../store/commands/text-commands.ts";

@@ -1,4 +1,4 @@
-import type { RequestOptions } from "../../node/api.ts";
+import type { RequestOptions } from "../../replica/requests.ts";
 import { nextTurn } from "../../util/next-turn.ts";
 import type { RouteContext, RoutedRequest } from "../context.ts";
 import { requestOptions } from "../parameters.ts";

@@ -1,10 +1,10 @@
 import { RaftLiteError } from "../../errors.ts";
-import type { RequestOptions } from "../../node/api.ts";
-import { NO_FINGERPRINT } from "../../node/dedup/fingerprint.ts";
 import { TIME_HEADER } from "../../protocol/idempotency-key.ts";
 import { creationCall } from "../../protocol/lock-requests.ts";
 import { hasRetryRule } from "../../protocol/retry.ts";
 import { CLUSTER_VERSION_WITH_GROUPS } from "../../raft/cluster-version.ts";
+import { NO_FINGERPRINT } from "../../replica/dedup/fingerprint.ts";
+import type { RequestOptions } from "../../replica/requests.ts";
 import { SESSION_SCHEMA } from "../../storage/entry.ts";
 import type { SessionCommand } from "../../store/commands/session-command.ts";
 import { encodeSessionCommand, isSessionId } from "../../store/commands/session-command.ts";

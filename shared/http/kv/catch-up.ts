@@ -1,4 +1,5 @@
-import type { NodeApi, RequestOptions } from "../../node/api.ts";
+import type { NodeApi } from "../../node/api.ts";
+import type { RequestOptions } from "../../replica/requests.ts";
 import type { HttpContext } from "../context.ts";
 import { currentIndex } from "./consul-index.ts";
 import type { ReadRequest } from "./kv-parameters.ts";

@@ -1,4 +1,4 @@
-import { DEFAULT_WRITE_QUEUE_LIMITS } from "../../node/defaults.ts";
+import { DEFAULT_WRITE_QUEUE_LIMITS } from "../../replica/defaults.ts";
 import { LARGE_BODY_BYTES } from "../limits.ts";
 
 const QUOTE = 0x22;

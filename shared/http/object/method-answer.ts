@@ -1,11 +1,11 @@
 import { RaftLiteError } from "../../errors.ts";
-import { resultToJson } from "../../node/state-machine/result-json.ts";
 import { copyResult, MAX_RESULT_DEPTH } from "../../programs/copy-result.ts";
 import { TIME_HEADER } from "../../protocol/idempotency-key.ts";
 import type { MethodAnswer, MethodRefusal } from "../../protocol/object-calls.ts";
 import { DIGEST_HEADER, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
 import { publicMessage, unloggedBugOf } from "../../protocol/program-failure.ts";
 import { hashText } from "../../raft/encoding.ts";
+import { resultToJson } from "../../replica/state-machine/result-json.ts";
 import { crc32c } from "../../storage/crc32c.ts";
 import { printable } from "../../text/printable.ts";
 import { StateWriter } from "../../util/state-writer.ts";

@@ -1,8 +1,8 @@
-import { copyArgument } from "../../node/state-machine/command-text.ts";
 import type { RemoteMethods } from "../../programs/objects/remote.ts";
 import type { IdempotencyKey } from "../../protocol/idempotency-key.ts";
 import { METHOD_PATH, TYPED_VALUE_TYPE } from "../../protocol/object-calls.ts";
 import { hashText } from "../../raft/encoding.ts";
+import { copyArgument } from "../../replica/state-machine/command-text.ts";
 import { parseJson } from "../../util/json.ts";
 import { httpError } from "../http-error.ts";
 import { parseValue } from "../json.ts";

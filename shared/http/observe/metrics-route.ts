@@ -1,6 +1,6 @@
 import { hasCode } from "../../errors.ts";
-import type { Metric, MetricFamily } from "../../node/api.ts";
-import { gauge } from "../../node/observe/metrics.ts";
+import type { Metric, MetricFamily } from "../../replica/observe/metrics.ts";
+import { gauge } from "../../replica/observe/metrics.ts";
 import type { RouteContext, RouteHandler, StoreReader } from "../context.ts";
 import type { Pacer } from "../pacer.ts";
 

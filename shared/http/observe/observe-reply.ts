@@ -1,5 +1,5 @@
-import type { NodeStatus } from "../../node/api.ts";
-import type { Observation } from "../../node/observe/observation.ts";
+import type { Observation } from "../../health/observation.ts";
+import type { NodeStatus } from "../../health/status.ts";
 import type { ChaosAction } from "../../protocol/chaos.ts";
 
 /** The responses of the routes that feed the page (observe-route.ts, seen-locks.ts, key-search-route.ts). */

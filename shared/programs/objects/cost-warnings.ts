@@ -1,4 +1,4 @@
-import { partsOf } from "../../node/state-machine/command-text.ts";
+import { partsOf } from "../../replica/state-machine/command-text.ts";
 import { sizeText } from "../../text/size-text.ts";
 import type { ChangeOutcome } from "./change-log.ts";
 import type { Mirror } from "./mirror.ts";

@@ -1,5 +1,5 @@
 import { invariant } from "../../errors.ts";
-import { BYTES_PER_WORK } from "../../node/state-machine/work.ts";
+import { BYTES_PER_WORK } from "../../replica/state-machine/work.ts";
 import type { Kind } from "./kinds.ts";
 import { isPart, memoryOf, Part, sizeOfItems } from "./part.ts";
 

@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
-import type { Command } from "../../node/state-machine/command.ts";
-import { kindOf } from "../../node/state-machine/kind.ts";
 import { refusal } from "../../protocol/refusal.ts";
+import type { Command } from "../../replica/state-machine/command.ts";
+import { kindOf } from "../../replica/state-machine/kind.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { MemoryStateMachine } from "../define-state-machine.ts";
 

@@ -1,6 +1,6 @@
-import type { Command } from "../../node/state-machine/command.ts";
-import { runnerOf } from "../../node/state-machine/kind.ts";
-import type { StateMachine } from "../../node/state-machine/state-machine.ts";
+import type { Command } from "../../replica/state-machine/command.ts";
+import { runnerOf } from "../../replica/state-machine/kind.ts";
+import type { StateMachine } from "../../replica/state-machine/state-machine.ts";
 
 /**
  * Marks a definition with `remote: true`, and its state machines. `Symbol.for` makes the key match even if a program loads

@@ -1,6 +1,6 @@
-import type { CommandBytes } from "../../storage/admission.ts";
+import type { KeyRange } from "../../replica/requests.ts";
+import type { CommandBytes } from "../../storage/entry.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
-import type { KeyRange } from "../../storage/expiries.ts";
 import { formatOf } from "./formats.ts";
 import { OPERATIONS_SCHEMA } from "./operations.ts";
 import { guardedKeys } from "./placed-operations.ts";

@@ -1,5 +1,6 @@
-import type { ExpiredKey, KeyRange } from "../../storage/expiries.ts";
+import type { KeyRange } from "../../replica/requests.ts";
 import { unlessMalformed } from "../commands/unless-malformed.ts";
+import type { ExpiredKey } from "../expiry/expiries.ts";
 import { isExpired } from "../keys/expiring-key.ts";
 import type { KeyState } from "../keys/key-state.ts";
 import type { KeySpace } from "./key-space.ts";

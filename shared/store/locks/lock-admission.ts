@@ -3,7 +3,7 @@ import { isWaiterKey, LOCK_KEYS, OWN_KEYS, RECEIPT_KEYS } from "../../protocol/o
 import { refusal } from "../../protocol/refusal.ts";
 import { REGISTRATION_NAME } from "../../protocol/registration.ts";
 import { RESTORE_HOLD_MS } from "../../protocol/restore-hold.ts";
-import type { Admission, CommandBytes, UnappliedCommand } from "../../storage/admission.ts";
+import type { CommandBytes } from "../../storage/entry.ts";
 import { SESSION_SCHEMA, TEXT_SCHEMA } from "../../storage/entry.ts";
 import { formatOf } from "../commands/formats.ts";
 import { DELETE_PREFIX, HAS_CAS } from "../commands/operation-rules.ts";
@@ -13,6 +13,7 @@ import { decodeSessionCommand } from "../commands/session-command.ts";
 import type { TransactionResult, TransactionStep } from "../commands/transaction.ts";
 import { decodeTransaction, outlineOf, TRANSACTION_SCHEMA } from "../commands/transaction.ts";
 import { unlessMalformed } from "../commands/unless-malformed.ts";
+import type { Admission, UnappliedCommand } from "./admission.ts";
 import type { LockSessions } from "./lock-sessions.ts";
 
 type Unapplied = () => Iterable<UnappliedCommand>;

@@ -1,5 +1,5 @@
 import { hasCode, RaftLiteError } from "../../errors.ts";
-import type { CurrentState } from "../../node/state-machine/kind.ts";
+import type { CurrentState } from "../../replica/state-machine/kind.ts";
 import type { SqlBinding } from "../../storage/port.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import { valueEntry } from "../keys/key-extra.ts";

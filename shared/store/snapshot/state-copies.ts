@@ -1,4 +1,4 @@
-import type { StateCopy } from "../../node/state-machine/state-machine.ts";
+import type { StateCopy } from "../../replica/state-machine/state-machine.ts";
 import type { SqlStorage } from "../../storage/port.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import { readTable } from "../../storage/table-rows.ts";

@@ -1,5 +1,5 @@
-import { expiriesOf } from "../../../shared/node/state-machine/kind.ts";
 import { CLUSTER_VERSION_WITH_EXPIRY } from "../../../shared/raft/cluster-version.ts";
+import { expiriesOf } from "../../../shared/replica/state-machine/kind.ts";
 import type { Expiry } from "../../../shared/store/commands/operation-rules.ts";
 import type { Operation } from "../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/commands/operations.ts";

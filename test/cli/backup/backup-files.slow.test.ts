@@ -14,8 +14,8 @@ import { restoreDirectory } from "../../../cli/backup/restore-directory.ts";
 import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
 import { writeBackup } from "../../../cli/backup/write-backup.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
-import { FrameWriter, SNAPSHOT_FORMAT } from "../../../shared/node/snapshots/frames.ts";
 import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
+import { FrameWriter, SNAPSHOT_FORMAT } from "../../../shared/replica/snapshots/frames.ts";
 import { call } from "../../support/process/http.ts";
 import { storedContent, unpackMember } from "../../system/compat/support/released-data.ts";
 

@@ -20,7 +20,7 @@ import { exportBackup } from "../../../cli/kv/export-backup.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import { createClient } from "../../../exports/client.ts";
 import { defineStateMachine } from "../../../exports/main.ts";
-import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
+import type { StateMachine } from "../../../shared/replica/state-machine/state-machine.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 
 describe("a backup of the store", { tags: "long" }, () => {

@@ -5,7 +5,7 @@ import { membersCommand } from "../../../cli/commands/members-command.ts";
 import { nodeCommand } from "../../../cli/commands/node-command.ts";
 import { DiskFullSupervisor } from "../../../ec2-node/disk-full-supervisor.ts";
 import { Client } from "../../../shared/client/client.ts";
-import type { MemberStatus } from "../../../shared/node/api.ts";
+import type { MemberStatus } from "../../../shared/replica/messages.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { POLLING, until } from "../../support/until.ts";

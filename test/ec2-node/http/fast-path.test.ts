@@ -6,8 +6,9 @@ import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
 import type { HttpServer } from "../../../ec2-node/http/server.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
 import { createHandler } from "../../../shared/http/handler.ts";
-import type { CommandOutcome, NodeApi } from "../../../shared/node/api.ts";
+import type { NodeApi } from "../../../shared/node/api.ts";
 import { keyTarget } from "../../../shared/protocol/key-target.ts";
+import type { CommandOutcome } from "../../../shared/replica/requests.ts";
 import { EMPTY_STORE, fakeNode } from "../../shared/http/support.ts";
 import { RawClient } from "./raw-client.ts";
 

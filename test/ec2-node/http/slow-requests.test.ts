@@ -1,8 +1,8 @@
 import { expect, test, vi } from "vitest";
 import { HostMetrics } from "../../../ec2-node/http/host-metrics.ts";
 import { SlowRequests } from "../../../ec2-node/http/slow-requests.ts";
+import type { WaitState } from "../../../shared/health/status.ts";
 import { createHandlerWith } from "../../../shared/http/handler.ts";
-import type { WaitState } from "../../../shared/node/api.ts";
 import { pause, twoClients } from "../../shared/client/lock/support.ts";
 import type { Machine } from "../../support/virtual/machine.ts";
 import type { World } from "../../support/virtual/world.ts";

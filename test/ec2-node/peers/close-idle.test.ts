@@ -13,7 +13,7 @@ import { PeerStreamsIn } from "../../../ec2-node/peers/peer-streams-in.ts";
 import { PeerTransport } from "../../../ec2-node/peers/peer-transport.ts";
 import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { TlsTransport } from "../../../ec2-node/tls/tls-transport.ts";
-import { cuttable } from "../../../shared/node/adapters/cuttable-transport.ts";
+import { cuttable } from "../../../shared/peers/cuttable-transport.ts";
 import { writeSet } from "../tls/support.ts";
 
 const LONG_MS = 20_000;

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "vitest";
-import type { Transport, TransportReply } from "../../../shared/node/ports.ts";
-import { TransportError } from "../../../shared/node/ports.ts";
+import type { Transport, TransportReply } from "../../../shared/replica/ports.ts";
+import { TransportError } from "../../../shared/replica/ports.ts";
 
 /** A transport under test, with functions that create fake peers for it. */
 export interface TransportHarness {
@@ -17,7 +17,7 @@ export interface TransportHarness {
 /** A timeout for RPCs that must not time out, even on a slow machine. */
 const LONG_MS = 20_000;
 
-/** Defines the tests that every Transport must pass (shared/node/ports.ts). */
+/** Defines the tests that every Transport must pass (shared/replica/ports.ts). */
 export function testTransport(name: string, make: () => Promise<TransportHarness>): void {
   describe(`${name} conforms to the Transport interface`, () => {
     let harness: TransportHarness | undefined;

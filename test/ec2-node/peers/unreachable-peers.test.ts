@@ -9,7 +9,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { PeerTransport } from "../../../ec2-node/peers/peer-transport.ts";
 import { probe } from "../../../ec2-node/peers/probe.ts";
 import { HttpTransport } from "../../../ec2-node/peers/transport.ts";
-import type { Transport, TransportError } from "../../../shared/node/ports.ts";
+import type { Transport, TransportError } from "../../../shared/replica/ports.ts";
 
 const LONG_MS = 60_000;
 const LARGEST = "x".repeat(12 << 20);

@@ -3,6 +3,8 @@ import { rolldown } from "rolldown";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Project } from "./project.ts";
 
+const NODE = ["replica", "peers", "membership", "health", "node"];
+
 /** Tests what the installed package adds to a user's bundle. The CI gate runs this file early, so keep it quick. */
 
 let project: Project;
@@ -54,16 +56,16 @@ describe("platform-neutral bundles", () => {
     [
       "createClient",
       "raft-lite/client",
-      ["raft", "storage", "store", "node", "programs", "http", "client/object"],
+      ["raft", "storage", "store", ...NODE, "programs", "http", "client/object"],
     ],
-    ["connect", "raft-lite/client", ["raft", "storage", "store", "node", "programs", "http"]],
-    ["Raft", "raft-lite/core", ["storage", "store", "node", "programs", "http", "client"]],
+    ["connect", "raft-lite/client", ["raft", "storage", "store", ...NODE, "programs", "http"]],
+    ["Raft", "raft-lite/core", ["storage", "store", ...NODE, "programs", "http", "client"]],
     [
       "defineStateMachine",
       "raft-lite",
-      ["store", "node/loop", "node/peers", "programs/objects", "http", "client"],
+      ["store", "replica/loop", "peers", "membership", "health", "programs/objects", "http", "client"],
     ],
-    ["createHandler", "raft-lite/http", ["node/loop", "store/tables", "recording", "client"]],
+    ["createHandler", "raft-lite/http", ["replica/loop", "store/tables", "recording", "client"]],
     ["RaftNode", "raft-lite/node", ["store", "programs", "recording", "http", "client"]],
     ["createRaftObject", "raft-lite/worker", ["recording", "groups", "client"]],
   ])("a bundle of %s from %s has no code from these paths in shared: %j", async (name, entry, folders) => {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { defaultTimings, labTimings } from "../../../shared/node/defaults.ts";
+import { defaultTimings, labTimings } from "../../../shared/replica/defaults.ts";
 import type { Machine } from "../../support/virtual/machine.ts";
 import { cluster, isCaughtUp, World } from "../../support/virtual/world.ts";
 

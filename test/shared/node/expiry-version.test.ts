@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { persistenceOf } from "../../../shared/node/state-machine/persistence-kinds.ts";
-import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
 import { defineObject } from "../../../shared/programs/objects/define-object.ts";
+import { persistenceOf } from "../../../shared/replica/state-machine/persistence-kinds.ts";
+import type { StateMachine } from "../../../shared/replica/state-machine/state-machine.ts";
 import type { LogEntry } from "../../../shared/storage/entry.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import { begin, partsOf, restored } from "../../support/virtual/backups.ts";

@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import type { MemberStatus } from "../../../shared/node/api.ts";
+import type { MemberStatus } from "../../../shared/replica/messages.ts";
 import type { Machine } from "../../support/virtual/machine.ts";
 import { Waiting } from "../../support/virtual/waiting.ts";
 import { cluster } from "../../support/virtual/world.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import type { Timings } from "../../../shared/node/defaults.ts";
-import { defaultTimings, labTimings } from "../../../shared/node/defaults.ts";
+import type { Timings } from "../../../shared/replica/defaults.ts";
+import { defaultTimings, labTimings } from "../../../shared/replica/defaults.ts";
 import { seeds } from "../../support/seed.ts";
 import type { Machine } from "../../support/virtual/machine.ts";
 import { evict, quiescedCluster } from "../../support/virtual/quiescence.ts";

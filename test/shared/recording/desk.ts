@@ -1,5 +1,5 @@
-import type { Opening } from "../../../shared/node/observe/recorder.ts";
 import { Recorder } from "../../../shared/recording/recorder.ts";
+import type { Opening } from "../../../shared/replica/observe/recorder.ts";
 import type { LogEntry } from "../../../shared/storage/entry.ts";
 import type { Turn } from "./turns.ts";
 import { openingOf, workOf } from "./turns.ts";

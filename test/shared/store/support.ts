@@ -1,7 +1,7 @@
 import type { StatementSync } from "node:sqlite";
 import { DatabaseSync } from "node:sqlite";
-import type { Command } from "../../../shared/node/state-machine/command.ts";
 import { FIRST_CLUSTER_VERSION } from "../../../shared/raft/cluster-version.ts";
+import type { Command } from "../../../shared/replica/state-machine/command.ts";
 import type { LogEntry } from "../../../shared/storage/entry.ts";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import { bindEntry, ENTRY_COLUMNS } from "../../../shared/storage/entry-row.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { NodeStatus } from "../../../shared/node/api.ts";
+import type { NodeStatus } from "../../../shared/health/status.ts";
 import type { HistoryRecord } from "../../../sim/checkers/history.ts";
 import type { Recovery } from "../../../sim/checkers/recovery.ts";
 import { awaitLeader, awaitMembers, finish } from "../../../sim/checkers/recovery.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { MAX_PIPELINED_RPCS } from "../../../shared/node/ports.ts";
+import { MAX_PIPELINED_RPCS } from "../../../shared/replica/ports.ts";
 import { MachineClock } from "../../../sim/cluster/machine-clock.ts";
 import type { Endpoint } from "../../../sim/cluster/network.ts";
 import { SimulatedNetwork } from "../../../sim/cluster/network.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { peerReleaseRefusal } from "../../../shared/node/peers/identity/peer-refusals.ts";
+import { peerReleaseRefusal } from "../../../shared/membership/identity/peer-refusals.ts";
 import {
   CLUSTER_VERSION_WITH_CHANGES,
   CLUSTER_VERSION_WITH_GROUPS,

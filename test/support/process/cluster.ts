@@ -1,4 +1,4 @@
-import type { MemberStatus } from "../../../shared/node/api.ts";
+import type { MemberStatus } from "../../../shared/replica/messages.ts";
 import { until } from "../until.ts";
 import { call } from "./http.ts";
 import type { ProcessNode } from "./node.ts";

@@ -1,4 +1,4 @@
-import { defaultTimings } from "../../../shared/node/defaults.ts";
+import { defaultTimings } from "../../../shared/replica/defaults.ts";
 
 /** The election timeout of test clusters. It is so long that a stall of two seconds causes no election. */
 export const LONG_TIMINGS = { electionTimeoutMinMs: 2500, electionTimeoutMaxMs: 3500 };

@@ -1,8 +1,8 @@
 import { MEMBER_IDS } from "../../../shared/groups/defaults.ts";
-import type { CommandOutcome } from "../../../shared/node/api.ts";
-import type { NodeOptions } from "../../../shared/node/node-options.ts";
-import type { Command } from "../../../shared/node/state-machine/command.ts";
-import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
+import type { NodeOptions } from "../../../shared/membership/node-options.ts";
+import type { CommandOutcome } from "../../../shared/replica/requests.ts";
+import type { Command } from "../../../shared/replica/state-machine/command.ts";
+import type { StateMachine } from "../../../shared/replica/state-machine/state-machine.ts";
 import type { IdempotencyKey } from "../../../shared/storage/entry.ts";
 import { bootstrapConfiguration } from "../../../sim/groups/bootstrap.ts";
 import type { Registers } from "../../../sim/groups/registers.ts";

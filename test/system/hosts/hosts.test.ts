@@ -1,7 +1,7 @@
 import { writeSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from "vitest";
 import { KEEP_ID_FILE } from "../../../cli/ec2/plan/names.ts";
-import type { MemberStatus } from "../../../shared/node/api.ts";
+import type { MemberStatus } from "../../../shared/replica/messages.ts";
 import { Cluster } from "../../support/process/cluster.ts";
 import { runLab } from "../../support/process/lab-script.ts";
 import { until } from "../../support/until.ts";

@@ -7,7 +7,7 @@ import { createCa } from "../../../cli/certs/issue.ts";
 import { realSyncs } from "../../../ec2-node/disk/write-ahead-log.ts";
 import type { StartNodeOptions } from "../../../ec2-node/start-node-options.ts";
 import type { TlsSettings } from "../../../ec2-node/tls/settings.ts";
-import { KeyExpiry } from "../../../shared/node/requests/key-expiry.ts";
+import { KeyExpiry } from "../../../shared/store/expiry/key-expiry.ts";
 import { runTool } from "../../cli/ec2/support/tool.ts";
 import { writeSet } from "../../ec2-node/tls/support.ts";
 import { hasTool } from "../../support/process/find-tool.ts";

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { writeCertificates } from "../../../cli/certs/certificate-directory.ts";
-import type { MemberStatus } from "../../../shared/node/api.ts";
+import type { MemberStatus } from "../../../shared/replica/messages.ts";
 import { ask } from "../../ec2-node/tls/support.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/until.ts";

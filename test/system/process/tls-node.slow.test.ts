@@ -13,7 +13,7 @@ import { fetchTrusting } from "../../../ec2-node/tls/fetch-trusting.ts";
 import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { TlsTransport } from "../../../ec2-node/tls/tls-transport.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { MemberStatus } from "../../../shared/node/api.ts";
+import type { MemberStatus } from "../../../shared/replica/messages.ts";
 import { ask, writeSet } from "../../ec2-node/tls/support.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";

@@ -1,4 +1,4 @@
-import { expiriesOf } from "../../../shared/node/state-machine/kind.ts";
+import { expiriesOf } from "../../../shared/replica/state-machine/kind.ts";
 import { decodeOperations } from "../../../shared/store/commands/placed-operations.ts";
 import { delayTimer } from "../../../shared/store/locks/session-timers.ts";
 import { isShrunk } from "./constants.ts";

@@ -8,7 +8,7 @@ import type { Random } from "../../../sim/random.ts";
 
 /** The small values of each constant, by the module's path below shared/. */
 const SMALL_VALUES: Readonly<Record<string, Readonly<Record<string, readonly number[]>>>> = {
-  "node/snapshots/snapshot": { TOGETHER_BYTES: [300] },
+  "replica/snapshots/snapshot": { TOGETHER_BYTES: [300] },
   "storage/log-sweep": { STEP_BYTES: [1, 300] },
   "store/apply/apply-operations": { OPERATIONS_PER_TURN: [3] },
   "store/compaction/deletion-sweep": { ROWS_PER_SEARCH: [1, 2] },

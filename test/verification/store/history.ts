@@ -1,5 +1,5 @@
-import type { Command } from "../../../shared/node/state-machine/command.ts";
 import { KNOWN_CLUSTER_VERSION } from "../../../shared/raft/cluster-version.ts";
+import type { Command } from "../../../shared/replica/state-machine/command.ts";
 import type { LogEntry } from "../../../shared/storage/entry.ts";
 import type { Random } from "../../../sim/random.ts";
 import { commandEntry } from "../../shared/store/support.ts";

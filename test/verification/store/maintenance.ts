@@ -1,7 +1,7 @@
-import type { Frame } from "../../../shared/node/snapshots/frames.ts";
-import { SnapshotFrameReader } from "../../../shared/node/snapshots/frames.ts";
-import { IncomingTables } from "../../../shared/node/snapshots/incoming-tables.ts";
-import { readSnapshot } from "../../../shared/node/snapshots/snapshot.ts";
+import type { Frame } from "../../../shared/replica/snapshots/frames.ts";
+import { SnapshotFrameReader } from "../../../shared/replica/snapshots/frames.ts";
+import { IncomingTables } from "../../../shared/replica/snapshots/incoming-tables.ts";
+import { readSnapshot } from "../../../shared/replica/snapshots/snapshot.ts";
 import { recordInstalledSnapshot } from "../../../shared/storage/install-snapshot.ts";
 import type { Replica, Task } from "./replica.ts";
 
@@ -21,7 +21,7 @@ export function compactSome(replica: Replica): void {
   );
 }
 
-/** Follows the phases of shared/node/compaction/compaction.ts. */
+/** Follows the phases of shared/replica/compaction/compaction.ts. */
 function* compaction(replica: Replica): Task {
   const { memory, history, storage } = replica;
   const { store, log } = memory;

@@ -1,7 +1,7 @@
-import { SESSION_TABLES } from "../../../shared/node/dedup/command-dedup.ts";
-import type { StoreKind } from "../../../shared/node/state-machine/kind.ts";
-import { kindOf } from "../../../shared/node/state-machine/kind.ts";
 import { isRefusal } from "../../../shared/protocol/refusal.ts";
+import { SESSION_TABLES } from "../../../shared/replica/dedup/command-dedup.ts";
+import type { StoreKind } from "../../../shared/replica/state-machine/kind.ts";
+import { kindOf } from "../../../shared/replica/state-machine/kind.ts";
 import { DELETION_SCHEMA } from "../../../shared/storage/deletion.ts";
 import { LogStore } from "../../../shared/storage/log-store.ts";
 import { writeMeta } from "../../../shared/storage/meta.ts";

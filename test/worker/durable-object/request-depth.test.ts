@@ -1,6 +1,6 @@
 import { runInDurableObject } from "cloudflare:test";
 import { expect, it } from "vitest";
-import { packExchange } from "../../../shared/node/wire/wire-packed.ts";
+import { packExchange } from "../../../shared/peers/wire/wire-packed.ts";
 import { AUTOMATIC_CLUSTER_VERSION } from "../../../shared/raft/cluster-version.ts";
 import type { LeaderSource } from "../../../worker/durable-object/create-raft-object.ts";
 import { until } from "../../support/until.ts";

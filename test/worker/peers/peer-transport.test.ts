@@ -1,9 +1,9 @@
 import { runInDurableObject } from "cloudflare:test";
 import { describe, expect, it, vi } from "vitest";
-import type { ExchangeBody } from "../../../shared/node/ports.ts";
-import { packExchange } from "../../../shared/node/wire/wire-packed.ts";
+import { packExchange } from "../../../shared/peers/wire/wire-packed.ts";
 import { AUTOMATIC_CLUSTER_VERSION } from "../../../shared/raft/cluster-version.ts";
 import { RELEASE } from "../../../shared/release.ts";
+import type { ExchangeBody } from "../../../shared/replica/ports.ts";
 import { readConfig } from "../../../worker/config/config.ts";
 import { DepthTracker } from "../../../worker/durable-object/request-depth.ts";
 import { Addresses } from "../../../worker/peers/addresses.ts";

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import type { Transport } from "../../../shared/node/ports.ts";
+import type { Transport } from "../../../shared/replica/ports.ts";
 import { LEADER_RECHECK_MS } from "../../../worker/config/defaults.ts";
 import { durableObjectHost } from "../../../worker/durable-object/host.ts";
 import { NodeChoice } from "../../../worker/front/node-choice.ts";

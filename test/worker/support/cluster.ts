@@ -1,6 +1,6 @@
 import { env, exports } from "cloudflare:workers";
 import { afterEach, expect } from "vitest";
-import type { NodeStatus } from "../../../shared/node/api.ts";
+import type { NodeStatus } from "../../../shared/health/status.ts";
 import type { Settings } from "../../../worker/config/settings.ts";
 import type { RaftObject } from "../../../worker/main.ts";
 import { until } from "../../support/until.ts";

@@ -1,5 +1,5 @@
 import { DurableObject } from "cloudflare:workers";
-import type { ExchangeBody } from "../../../shared/node/ports.ts";
+import type { ExchangeBody } from "../../../shared/replica/ports.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import { EdgeNode } from "../../../worker/durable-object/node.ts";
 

@@ -2,7 +2,7 @@ import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "c
 import { env } from "cloudflare:workers";
 import { expect } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { NodeStatus } from "../../../shared/node/api.ts";
+import type { NodeStatus } from "../../../shared/health/status.ts";
 import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
 import type { Settings } from "../../../worker/config/settings.ts";
 import type {

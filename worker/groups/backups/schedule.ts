@@ -1,10 +1,10 @@
 import { messageOf } from "../../../shared/errors.ts";
 import type { BackupProgress, HeldState } from "../../../shared/groups/member-rpc.ts";
 import type { RaftNode } from "../../../shared/node/node.ts";
-import { CONFIRM_MS, FOLLOWER_DELAY_MS } from "../../../shared/node/requests/host-alarm.ts";
-import type { LoggedChange } from "../../../shared/node/requests/policies/object-policy.ts";
-import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
+import type { LoggedChange } from "../../../shared/programs/objects/object-policy.ts";
 import type { LogIndex, Term } from "../../../shared/raft/types.ts";
+import type { StateMachine } from "../../../shared/replica/state-machine/state-machine.ts";
+import { CONFIRM_MS, FOLLOWER_DELAY_MS } from "../../../shared/replica/timers/host-alarm.ts";
 import { printable } from "../../../shared/text/printable.ts";
 import type { EdgeNode } from "../../durable-object/node.ts";
 import type { PlatformStorage } from "../../platform/platform-types.ts";

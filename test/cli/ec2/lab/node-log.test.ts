@@ -7,7 +7,7 @@ import {
   readLog,
   roleIn,
 } from "../../../../cli/ec2/lab/node-log.ts";
-import * as log from "../../../../shared/node/observe/log-text.ts";
+import * as log from "../../../../shared/health/log/log-text.ts";
 import { IS_WINDOWS } from "../../../support/machine.ts";
 
 const logText = (id: string, trace: object) => log.logText(id, trace as never);

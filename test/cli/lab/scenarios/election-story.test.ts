@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { LabCluster } from "../../../../cli/lab/cluster/cluster.ts";
 import type { Sample } from "../../../../cli/lab/evidence/status.ts";
 import { electionStory } from "../../../../cli/lab/scenarios/election-story.ts";
-import { logText } from "../../../../shared/node/observe/log-text.ts";
+import { logText } from "../../../../shared/health/log/log-text.ts";
 
 test.each([
   ["founding", "All nodes had responded and none belonged to a cluster yet"],

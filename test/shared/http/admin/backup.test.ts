@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { createHandler } from "../../../../shared/http/handler.ts";
-import type { Backup, BackupOptions, NodeApi } from "../../../../shared/node/api.ts";
+import type { NodeApi } from "../../../../shared/node/api.ts";
+import type { Backup, BackupOptions } from "../../../../shared/replica/requests.ts";
 import type { Face } from "../support.ts";
 import { EMPTY_STORE, FACES, fakeNode } from "../support.ts";
 

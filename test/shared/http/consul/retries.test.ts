@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { StartOptions } from "../../../../cli/start/start-options.ts";
 import { holdPorts } from "../../../../cli/start/stopped-ports.ts";
-import { noLeaderError, unavailableError } from "../../../../shared/node/requests/refusals.ts";
+import { noLeaderError, unavailableError } from "../../../../shared/replica/refusals.ts";
 import { FACES, fakeNode } from "../support.ts";
 import { Caller } from "./support.ts";
 

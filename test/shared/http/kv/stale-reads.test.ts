@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import type { Undecided } from "../../../../shared/node/api.ts";
+import type { Undecided } from "../../../../shared/replica/requests.ts";
 import { TEXT_SCHEMA } from "../../../../shared/storage/entry.ts";
 import { commandEntry, utf8 } from "../../store/support.ts";
 import { FACES } from "../support.ts";

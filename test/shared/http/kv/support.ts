@@ -1,7 +1,7 @@
 import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
 import type { NodeApi } from "../../../../shared/node/api.ts";
-import { BlockingReads } from "../../../../shared/node/requests/blocking-reads.ts";
 import { AUTOMATIC_CLUSTER_VERSION } from "../../../../shared/raft/cluster-version.ts";
+import { BlockingReads } from "../../../../shared/replica/reads/blocking-reads.ts";
 import { describeCommand } from "../../../../shared/store/commands/formats.ts";
 import { Bench } from "../../store/support.ts";
 import type { Asked, Face, OpenFace, Reply } from "../support.ts";

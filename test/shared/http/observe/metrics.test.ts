@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
+import { RefusalCounts } from "../../../../shared/health/refusal-counts.ts";
 import { createHandler } from "../../../../shared/http/handler.ts";
 import { httpError } from "../../../../shared/http/http-error.ts";
 import { expositionText } from "../../../../shared/http/observe/metrics-route.ts";
-import { RefusalCounts } from "../../../../shared/node/observe/refusal-counts.ts";
-import { SyncTimes } from "../../../../shared/node/observe/sync-times.ts";
+import { SyncTimes } from "../../../../shared/replica/observe/sync-times.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import { fakeNode } from "../support.ts";
 

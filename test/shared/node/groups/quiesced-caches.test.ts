@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { CommandDedup } from "../../../../shared/node/dedup/command-dedup.ts";
+import { CommandDedup } from "../../../../shared/replica/dedup/command-dedup.ts";
 import { originOfCall } from "../../../../shared/storage/entry.ts";
 import type { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import { REGISTERS } from "../../../../sim/groups/registers.ts";

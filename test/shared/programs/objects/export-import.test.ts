@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { defineObject, defineStateMachine } from "../../../../exports/main.ts";
-import { IMPORT_SCHEMA } from "../../../../shared/node/state-machine/command-runner.ts";
+import { IMPORT_SCHEMA } from "../../../../shared/programs/objects/command-runner.ts";
 import { indexOfExport, writeExport } from "../../../../shared/programs/objects/export-format.ts";
 import { Mirror } from "../../../../shared/programs/objects/mirror.ts";
 import { stateToText } from "../../../../shared/util/state-text.ts";

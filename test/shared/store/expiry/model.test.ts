@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import type { Command } from "../../../../shared/node/state-machine/command.ts";
-import type { StateCopy } from "../../../../shared/node/state-machine/state-machine.ts";
+import type { Command } from "../../../../shared/replica/state-machine/command.ts";
+import type { StateCopy } from "../../../../shared/replica/state-machine/state-machine.ts";
 import { LogStore } from "../../../../shared/storage/log-store.ts";
 import { writeMeta } from "../../../../shared/storage/meta.ts";
 import { insertRows } from "../../../../shared/storage/table-pages.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { expiriesOf } from "../../../../shared/node/state-machine/kind.ts";
-import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
+import { expiriesOf } from "../../../../shared/replica/state-machine/kind.ts";
+import type { StateMachine } from "../../../../shared/replica/state-machine/state-machine.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import { acquire, create, destroy, expire, ONE, step, TWO, transaction } from "../locks/commands.ts";
 import type { Bench } from "../support.ts";

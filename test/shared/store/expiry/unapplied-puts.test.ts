@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { expiriesOf } from "../../../../shared/node/state-machine/kind.ts";
 import { CLUSTER_VERSION_WITH_EXPIRY } from "../../../../shared/raft/cluster-version.ts";
+import { expiriesOf } from "../../../../shared/replica/state-machine/kind.ts";
 import type { Operation } from "../../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { Bench, put } from "../support.ts";

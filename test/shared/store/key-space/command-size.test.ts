@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from "vitest";
-import type { Command } from "../../../../shared/node/state-machine/command.ts";
-import type { StoreKind } from "../../../../shared/node/state-machine/kind.ts";
-import { kindOf } from "../../../../shared/node/state-machine/kind.ts";
+import type { Command } from "../../../../shared/replica/state-machine/command.ts";
+import type { StoreKind } from "../../../../shared/replica/state-machine/kind.ts";
+import { kindOf } from "../../../../shared/replica/state-machine/kind.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { step, transaction } from "../locks/commands.ts";
 import { Bench, del, put } from "../support.ts";

@@ -1,4 +1,4 @@
-import type { Command } from "../../../../shared/node/state-machine/command.ts";
+import type { Command } from "../../../../shared/replica/state-machine/command.ts";
 import { SESSION_SCHEMA } from "../../../../shared/storage/entry.ts";
 import type { SessionCommand, SessionTerms } from "../../../../shared/store/commands/session-command.ts";
 import { encodeSessionCommand } from "../../../../shared/store/commands/session-command.ts";

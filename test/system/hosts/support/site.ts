@@ -1,7 +1,7 @@
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import type { MemberStatus } from "../../../../shared/node/api.ts";
+import type { MemberStatus } from "../../../../shared/replica/messages.ts";
 import type { Running } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import type { Status } from "../../../support/process/test-node.ts";

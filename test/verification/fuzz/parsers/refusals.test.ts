@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { inspectBackup } from "../../../../cli/backup/backup-file.ts";
 import { KnownHeaders, readHead } from "../../../../ec2-node/http/fast-path-request.ts";
-import type { Frame } from "../../../../shared/node/snapshots/frames.ts";
-import { FrameWriter } from "../../../../shared/node/snapshots/frames.ts";
+import type { Frame } from "../../../../shared/replica/snapshots/frames.ts";
+import { FrameWriter } from "../../../../shared/replica/snapshots/frames.ts";
 import {
   decodeSessionCommand,
   encodeSessionCommand,

@@ -1,0 +1,54 @@
+import type { Peers } from "../../node/peers.ts";
+import { MAX_CALL_MS } from "../../replica/defaults.ts";
+import type { Uses } from "../../replica/node-context.ts";
+
+type ExpiryContext = Uses<"applier" | "diskQuota" | "raft" | "entryTime">;
+type ExpiryPeers = Pick<Peers, "directory" | "majorityHasSpace">;
+
+const POLL_EVERY_MS = 1000;
+
+/**
+ * Frees the disk space of expired idempotency keys when the cluster's disks are full. A node forgets an id only after it has
+ * applied an entry whose timestamp is past the id's expiry. With full disks, client writes are rejected and no such entry
+ * arrives. So the leader appends an empty entry.
+ *
+ * One entry may not be enough, because a node may keep an expired id for up to `MAX_CALL_MS` (applied-calls.ts). So more
+ * empty entries follow, with exponential backoff.
+ */
+export class CallExpiry {
+  readonly #context: ExpiryContext;
+  readonly #peers: ExpiryPeers;
+  #pollAt = Number.NEGATIVE_INFINITY;
+  /** The number of expired idempotency keys that this node still held at the last poll. */
+  #expired = 0;
+  #appendAt = Number.POSITIVE_INFINITY;
+  #pauseMs = POLL_EVERY_MS;
+
+  constructor(context: ExpiryContext, peers: ExpiryPeers) {
+    this.#context = context;
+    this.#peers = peers;
+  }
+
+  /**
+   * On the leader, appends an empty entry when that is due to free expired idempotency keys. Call it while any member's disk
+   * is full.
+   */
+  poll(now: number): void {
+    const { applier, diskQuota, raft, entryTime } = this.#context;
+    if (now < this.#pollAt || raft.role !== "Leader") return;
+    this.#pollAt = now + POLL_EVERY_MS;
+    if (!diskQuota.isFull && this.#peers.majorityHasSpace()) return;
+    const { calls } = applier.dedup;
+    const expired = calls.size - calls.countBeyond(entryTime);
+    if (expired > 0 && expired !== this.#expired) {
+      this.#appendAt = now;
+      this.#pauseMs = POLL_EVERY_MS;
+    }
+    this.#expired = expired;
+    const mayFreeSpace = expired > 0 || this.#peers.directory.known.reports.isAnyFull;
+    if (now < this.#appendAt || !mayFreeSpace || !diskQuota.fits(0, true)) return;
+    if (!raft.step({ type: "noop" }, now).accepted) return;
+    this.#pauseMs *= 2;
+    this.#appendAt = this.#pauseMs > MAX_CALL_MS ? Number.POSITIVE_INFINITY : now + this.#pauseMs;
+  }
+}

@@ -1,0 +1,332 @@
+import { RaftLiteError } from "../errors.ts";
+import type { NodeConditions } from "../health/conditions.ts";
+import type { NodeApi } from "../node/api.ts";
+import type { Peers } from "../node/peers.ts";
+import type { CommandRunner } from "../programs/objects/command-runner.ts";
+import {
+  AUTOMATIC_CLUSTER_VERSION,
+  CLUSTER_VERSION_WITH_CHANGES,
+  CLUSTER_VERSION_WITH_EXPIRY,
+  CLUSTER_VERSION_WITH_GROUPS,
+  FIRST_CLUSTER_VERSION,
+} from "../raft/cluster-version.ts";
+import type { NodeId } from "../raft/types.ts";
+import type { Requirement } from "../replica/messages.ts";
+import type { Uses } from "../replica/node-context.ts";
+import {
+  clusterVersionTimeoutError,
+  clusterVersionUnknownError,
+  noExpiryError,
+  noLeaderError,
+  olderMembersError,
+} from "../replica/refusals.ts";
+import type { CommandOutcome, RequestOptions, WaitEnd } from "../replica/requests.ts";
+import { bugReason, bugText } from "../replica/state-machine/bug-text.ts";
+import type { Command } from "../replica/state-machine/command.ts";
+import { newerVersion } from "../replica/state-machine/common-version.ts";
+
+type VersionGateContext = Uses<
+  | "applier"
+  | "catchUp"
+  | "clock"
+  | "enqueue"
+  | "id"
+  | "kind"
+  | "lifecycle"
+  | "options"
+  | "raft"
+  | "reporter"
+  | "schedule"
+  | "view"
+  | "wake"
+>;
+type VersionGatePeers = Pick<Peers, "canReach" | "directory" | "rpc">;
+
+/** How long a command waits for the leader to find that all members support it. */
+const TIMEOUT_MS = 1000;
+/**
+ * A refusal needs at least this wait. In a shorter one, the leader may not even have received the request to raise the
+ * cluster version.
+ */
+const MIN_WAIT_MS = 400;
+/** How soon a held command notices that a leader has appeared. */
+const LEADER_POLL_MS = 100;
+
+type Requests = Pick<NodeApi, "wait" | "read"> & {
+  accept(command: Command, options: RequestOptions): Promise<CommandOutcome>;
+  readonly conditions: NodeConditions;
+  readonly undecidedCommands: { readonly isEmpty: boolean };
+};
+
+/** A held command's request to one leader, or its wait for a leader. */
+interface Inquiry {
+  readonly leader: NodeId | null;
+  readonly since: number;
+  /** The result of `#confirmCurrent`, if that began early. */
+  isCurrent?: Promise<boolean>;
+}
+
+/**
+ * Holds back client commands that need a higher cluster version or state machine version than the cluster has, and asks the
+ * leader to raise it. The commands wait briefly before they are rejected, because a new leader learns the members' versions
+ * within moments.
+ */
+export class VersionGate {
+  readonly #context: VersionGateContext;
+  readonly #requests: Requests;
+  readonly #peers: VersionGatePeers;
+  readonly #knownClusterVersion: number;
+  /** Maps each held command's wake-up function to the cluster version that the command needs. */
+  readonly #waiting = new Map<() => void, number | undefined>();
+
+  constructor(context: VersionGateContext, requests: Requests, peers: VersionGatePeers) {
+    this.#context = context;
+    this.#requests = requests;
+    this.#peers = peers;
+    this.#knownClusterVersion = context.kind.knownClusterVersion;
+  }
+
+  /** Whether the command must wait for a higher cluster version or state machine version. */
+  #has(command: Command, request: RequestOptions): boolean {
+    return this.requirementOf(command, request) !== null;
+  }
+
+  /**
+   * Returns the cluster or state machine version that the command needs and the cluster lacks, or null. Only applied values
+   * count: a new leader could replace an uncommitted entry that raises them, and would then misread the command.
+   */
+  requirementOf(command: Command, { call }: RequestOptions): Requirement | null {
+    const { options, applier, kind } = this.#context;
+    const { stateMachine } = options;
+    const applied = applier.clusterVersion;
+    const mayRise =
+      applied <= AUTOMATIC_CLUSTER_VERSION ||
+      (applied !== CLUSTER_VERSION_WITH_CHANGES && applied < this.#knownClusterVersion);
+    const named = mayRise ? stateMachine.levelOf?.(command.schema, command.bytes) : undefined;
+    // At its highest cluster version a program needs no other, except that a wrapper around the store may pass on an expiring
+    // put.
+    const ofCommand =
+      applied < this.#knownClusterVersion || named === CLUSTER_VERSION_WITH_EXPIRY ? named : undefined;
+    const clusterVersion = Math.max(
+      ofCommand ?? FIRST_CLUSTER_VERSION,
+      call === undefined ? FIRST_CLUSTER_VERSION : CLUSTER_VERSION_WITH_GROUPS,
+    );
+    const version = kind.type === "object" ? null : newerVersion(stateMachine, command, applier.version);
+    if (clusterVersion <= applied && version === null) return null;
+    return {
+      ...(clusterVersion > applied && { level: clusterVersion }),
+      ...(version !== null && { stateMachineVersion: version }),
+    };
+  }
+
+  /**
+   * Asks the leader to raise the cluster or state machine version. Normally the leader delays that for nodes in the peer
+   * list that have never appeared, because their release is unknown. This request ends that delay.
+   */
+  #ask(leader: NodeId, requirement: Requirement): void {
+    const { id } = this.#context;
+    const request = { type: "LevelRequest", from: id, to: leader, ...requirement } as const;
+    if (leader === id) this.#context.enqueue(request);
+    else this.#peers.rpc.post(request, false);
+    this.#context.schedule();
+  }
+
+  async execute(command: Command, options: RequestOptions): Promise<CommandOutcome> {
+    const { clock, applier, kind, raft } = this.#context;
+    const { versions } = this.#peers.directory;
+    const deadline = clock.now() + options.timeoutMs;
+    const clusterVersion = this.requirementOf(command, options)?.level ?? FIRST_CLUSTER_VERSION;
+    if (clusterVersion === CLUSTER_VERSION_WITH_EXPIRY && this.#knownClusterVersion < clusterVersion)
+      throw noExpiryError();
+    if (raft.quiet && clusterVersion > AUTOMATIC_CLUSTER_VERSION) versions.forgetWithout(clusterVersion);
+    if (kind.type === "object" && this.#mayConvert(kind, command, options)) {
+      await this.#requests.read(options);
+      const isRepeat =
+        options.call !== undefined && applier.dedup.calls.indexOf(options.call.id) !== undefined;
+      if (isRepeat || !this.#has(command, options))
+        return await this.#release(command, options, Math.max(1, deadline - clock.now()));
+      this.#checkConversion(kind);
+    }
+    return await this.#hold(command, options, deadline);
+  }
+
+  /**
+   * Whether the command would raise the cluster version to `CLUSTER_VERSION_WITH_CHANGES` while an earlier program's state
+   * may still have to be converted to a `defineObject` object.
+   */
+  #mayConvert(runner: CommandRunner, command: Command, request: RequestOptions): boolean {
+    if ((this.#context.raft.configuration?.level ?? 0) >= CLUSTER_VERSION_WITH_CHANGES) return false;
+    if (this.requirementOf(command, request)?.level !== CLUSTER_VERSION_WITH_CHANGES) return false;
+    return runner.hasLegacy() || !this.#requests.undecidedCommands.isEmpty;
+  }
+
+  /**
+   * Dry-runs the conversion of the earlier program's state to a `defineObject` object, and throws if it fails. A failure
+   * must show before the cluster version rises to `CLUSTER_VERSION_WITH_CHANGES`: the earlier program cannot run at that
+   * version, so the deployment could no longer be rolled back.
+   */
+  #checkConversion(runner: CommandRunner): void {
+    try {
+      runner.checkConversion();
+    } catch (error) {
+      if (runner.problem !== null) throw error;
+      this.#context.reporter.report({
+        type: "program-failed",
+        what: "The conversion",
+        error: bugText(error),
+      });
+      throw new RaftLiteError("command-failed", bugReason(error), {
+        details: { outcome: "none", applied: true },
+      });
+    }
+  }
+
+  /** Asks the leader for the version that the command needs, until the cluster has it or there is no reason to wait. */
+  async #hold(command: Command, options: RequestOptions, deadline: number): Promise<CommandOutcome> {
+    const { clock } = this.#context;
+    let inquiry: Inquiry | undefined;
+    for (;;) {
+      this.#context.wake();
+      const { leader } = this.#context.view;
+      const requirement = this.requirementOf(command, options);
+      const clusterVersion = requirement?.level;
+      if (leader !== null && requirement !== null) this.#ask(leader, requirement);
+      if (this.#isInVain(clusterVersion)) throw this.#refusal(clusterVersion);
+      if (inquiry?.leader !== leader) inquiry = { leader, since: clock.now() };
+
+      const end = await this.#waitForChange(clusterVersion, inquiry, deadline);
+      const timeoutMs = deadline - clock.now();
+      if (!this.#has(command, options) && timeoutMs > 0)
+        return await this.#release(command, options, timeoutMs);
+      if (end !== "timeout" || (timeoutMs > 0 && this.#mayStillRise(inquiry))) continue;
+
+      // Blame older members only if this node's view is known to be current. Otherwise report a timeout.
+      if (leader === null || !this.#has(command, options) || this.#isLagging)
+        throw this.#timeoutError(leader);
+      if (clusterVersion === CLUSTER_VERSION_WITH_EXPIRY && this.#isTooSoonToRefuse(leader, inquiry.since))
+        throw clusterVersionTimeoutError(leader);
+      if (!(await (inquiry.isCurrent ?? this.#confirmCurrent(leader, deadline))))
+        throw this.#timeoutError(leader);
+      if (this.#has(command, options)) throw this.#refusal(clusterVersion);
+      return await this.#release(command, options, Math.max(1, deadline - clock.now()));
+    }
+  }
+
+  #release(command: Command, options: RequestOptions, timeoutMs: number): Promise<CommandOutcome> {
+    return this.#requests.accept(command, { ...options, timeoutMs });
+  }
+
+  #waitForChange(clusterVersion: number | undefined, inquiry: Inquiry, deadline: number): Promise<WaitEnd> {
+    const { leader } = inquiry;
+    const leftMs = deadline - this.#context.clock.now();
+    // The wait may leave too little time for the read, so they run side by side.
+    if (leader !== null && leftMs < 2 * TIMEOUT_MS)
+      inquiry.isCurrent ??= this.#confirmCurrent(leader, deadline);
+    const waitMs = Math.min(leftMs, leader === null ? LEADER_POLL_MS : TIMEOUT_MS);
+    return this.#requests.wait((wake) => this.#subscribe(wake, clusterVersion), { waitMs });
+  }
+
+  /** Whether a higher version is in this node's log and about to be applied, or may be in entries that it has yet to receive. */
+  get #isLagging(): boolean {
+    const { applier, catchUp } = this.#context;
+    return (
+      this.#peers.directory.versions.isAbove(applier.clusterVersion, applier.version) ||
+      catchUp.problem !== null
+    );
+  }
+
+  /** Whether another wait is worthwhile: this node lags, the leader has not been asked, or it still waits for a member. */
+  #mayStillRise({ leader, since }: Inquiry): boolean {
+    const { clock, lifecycle, raft, view } = this.#context;
+    if (this.#isLagging || leader === null || leader !== view.leader) return true;
+    return (
+      lifecycle.waitsBrieflyForMembers && clock.now() < since + raft.electionTimeoutMs() + TIMEOUT_MS / 2
+    );
+  }
+
+  #timeoutError(leader: NodeId | null): RaftLiteError {
+    const { conditions } = this.#requests;
+    if (leader !== null)
+      return clusterVersionUnknownError(leader, this.#context.catchUp.problem ?? conditions.whyNoAnswer());
+    const message = "timed out waiting for a leader; the command was not carried out";
+    return noLeaderError(message, "none", conditions.whyNoLeader());
+  }
+
+  /**
+   * Resolves with whether this node's cluster version is the cluster's. A follower does not know that it is behind if it is
+   * cut off, or lags by less than an election timeout, so it waits for a linearizable read. Never rejects.
+   */
+  async #confirmCurrent(leader: NodeId, deadline: number): Promise<boolean> {
+    const { id, clock } = this.#context;
+    if (leader === id) return true;
+    return await this.#requests.read({ timeoutMs: deadline - clock.now(), forward: true }).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** `clusterVersion` is undefined if the command needs only a higher state machine version. */
+  #refusal(clusterVersion: number | undefined): RaftLiteError {
+    const { versions } = this.#peers.directory;
+    return olderMembersError(
+      clusterVersion === undefined ? null : versions.whyBelow(clusterVersion, this.#context.view.leader),
+    );
+  }
+
+  /**
+   * The members that are known to lack `clusterVersion`. A node that lacks entries names none: the cluster version may have risen
+   * without them.
+   */
+  #membersWithout(clusterVersion: number): NodeId[] {
+    const older = this.#peers.directory.versions.membersWithout(clusterVersion);
+    return older.length > 0 && this.#context.catchUp.lacksEntries ? [] : older;
+  }
+
+  /**
+   * Whether an expiring put has timed out before the leader could raise the cluster version, with no sign of a member that
+   * prevents it. Only the leader hears from all members, so only there is an unknown member such a sign.
+   */
+  #isTooSoonToRefuse(leader: NodeId, askedAt: number): boolean {
+    const { id, clock } = this.#context;
+    const { versions } = this.#peers.directory;
+    if (clock.now() >= askedAt + MIN_WAIT_MS) return false;
+    return leader === id
+      ? versions.allSupport(CLUSTER_VERSION_WITH_EXPIRY)
+      : versions.membersWithout(CLUSTER_VERSION_WITH_EXPIRY).length === 0;
+  }
+
+  #subscribe(wake: () => void, clusterVersion: number | undefined): () => void {
+    this.#waiting.set(wake, clusterVersion);
+    return () => this.#waiting.delete(wake);
+  }
+
+  /**
+   * Whether a member still runs the earlier program or release, so that a command that needs `clusterVersion` is rejected at once: a
+   * deployment takes minutes, and waiting would not help. For an expiry that member must be known to be up, because the
+   * leader raises the cluster version without one that has long been silent.
+   */
+  #isInVain(clusterVersion = FIRST_CLUSTER_VERSION): boolean {
+    if (clusterVersion <= AUTOMATIC_CLUSTER_VERSION) return false;
+    const older = this.#membersWithout(clusterVersion);
+    if (clusterVersion === CLUSTER_VERSION_WITH_CHANGES) return older.length > 0;
+    const { id, view } = this.#context;
+    return older.some((member) =>
+      view.leader === id ? this.#peers.canReach(member) : member === view.leader,
+    );
+  }
+
+  /**
+   * Wakes the held commands that wait in vain, so that they are rejected without waiting for their timeout. A leader that has
+   * just started may learn a member's cluster version only after it has held a command.
+   */
+  noticeMembers(): void {
+    if (this.#waiting.size === 0 || !this.#isInVain(this.#knownClusterVersion)) return;
+    for (const [wake, clusterVersion] of [...this.#waiting])
+      if (clusterVersion === this.#knownClusterVersion) wake();
+  }
+
+  /** Wakes the held commands after a configuration change, which may have raised a version that they need. */
+  noticeConfiguration(): void {
+    for (const wake of [...this.#waiting.keys()]) wake();
+  }
+}

@@ -1,0 +1,34 @@
+import type { Uses } from "../node-context.ts";
+
+type QuiescedSnapshotContext = Uses<"applier" | "raft" | "schedule">;
+
+/**
+ * How long a node stays quiesced before it takes the snapshot. A group quiesces even between commands that are a fraction of a
+ * second apart, but is evicted only after ten idle seconds. The platform bills this wait, so it is short.
+ */
+const WAIT_MS = 2000;
+
+/**
+ * Snapshots a volatile state machine before its node may be evicted, because each wakeup reads every entry since the last
+ * snapshot (`snapshotAfterEntries`). A busy node has no wakeups, so it takes no such snapshots.
+ */
+export class QuiescedSnapshot {
+  /** When the snapshot is due; Infinity if none is planned. */
+  deadline = Number.POSITIVE_INFINITY;
+  readonly #context: QuiescedSnapshotContext;
+
+  constructor(context: QuiescedSnapshotContext) {
+    this.#context = context;
+  }
+
+  /** Call it in each loop turn, after applying entries. */
+  poll(now: number): void {
+    const { raft, applier } = this.#context;
+    const isNeeded = raft.quiet && applier.hasLongReplay;
+    this.deadline = isNeeded ? Math.min(this.deadline, now + WAIT_MS) : Number.POSITIVE_INFINITY;
+    if (now < this.deadline) return;
+    this.deadline = Number.POSITIVE_INFINITY;
+    applier.storeStateSoon();
+    this.#context.schedule();
+  }
+}

@@ -1,0 +1,159 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { LogIndex, Term } from "../../raft/types.ts";
+import type { Uses } from "../node-context.ts";
+import { unavailableError } from "../refusals.ts";
+import type { Backup } from "../requests.ts";
+import { endsOnlyCopy } from "../state-machine/table-copies.ts";
+import type { CurrentSource } from "./current-backup.ts";
+import { readBackupWithTail, readCurrentBackup } from "./current-backup.ts";
+import { readSnapshot } from "./snapshot.ts";
+
+type BackupsContext = Uses<
+  "applier" | "fail" | "id" | "isOpen" | "kind" | "log" | "options" | "schedule" | "tail"
+>;
+
+/** A requested backup that waits until the entries up to `index` are in storage. */
+interface PendingBackup {
+  readonly index: LogIndex;
+  readonly term: Term;
+  readonly resolve: (backup: Backup) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** Serves backups of this node's data. Each client reads its own copy at its own pace. */
+export class Backups {
+  readonly #context: BackupsContext;
+  #waiting: PendingBackup[] = [];
+  readonly #open = new Set<Backup>();
+
+  constructor(context: BackupsContext) {
+    this.#context = context;
+  }
+
+  /** Whether a backup is being read. The log must not be compacted meanwhile. */
+  get areRead(): boolean {
+    return this.#open.size > 0;
+  }
+
+  /** Whether the next storage write must flush all applied state, because a backup is waiting for it. */
+  get needFlush(): boolean {
+    const { applier, log } = this.#context;
+    // Do not wait for a flush while another backup or snapshot is reading the tables, because that blocks flushes. The new
+    // backup then holds the older flushed state, plus the log entries since.
+    return !applier.isFlushHeld && this.#waiting.some(({ index }) => index > log.applied);
+  }
+
+  /** Whether a backup with the unapplied entries would have to apply them itself, which fails if the cluster goes on. */
+  get needsReplay(): boolean {
+    const { log, applier } = this.#context;
+    return log.lastIndex > applier.applied && this.#currentSource() !== null;
+  }
+
+  /** Returns null unless the state machine's backups hold only its current state. */
+  #currentSource(): CurrentSource | null {
+    const { options, log, tail, applier, kind } = this.#context;
+    if (kind.type === "custom" || !kind.canCopyCurrent()) return null;
+    return { storage: options.storage, log, tail, applier, kind };
+  }
+
+  /** Begins a copy of everything that is applied at the call. Rejects with `no-copy` 501 and `stopping` 503. */
+  async begin(): Promise<Backup> {
+    if (this.#currentSource() !== null) return this.open(false);
+    return await new Promise((resolve, reject) => {
+      const { applied: index, appliedTerm: term } = this.#context.applier;
+      this.#waiting.push({ index, term, resolve, reject });
+      this.#context.schedule();
+    });
+  }
+
+  /** Starts the waiting backups once their data is written. Called in each loop turn. */
+  poll(): void {
+    if (this.#waiting.length === 0 || this.needFlush) return;
+    if (!this.#waiting.every((one) => this.#isWritten(one))) return;
+    for (const { index, resolve, reject } of this.#waiting.splice(0)) {
+      try {
+        resolve(this.open(false, index));
+      } catch (error) {
+        reject(error);
+      }
+    }
+  }
+
+  /**
+   * Whether the backup's last entry is in the stored log. An entry can be applied before it is written, and until then
+   * storage may hold a different entry at that index.
+   */
+  #isWritten({ index, term }: PendingBackup): boolean {
+    const { log } = this.#context;
+    return index <= log.applied || (index <= log.lastIndex && log.termAt(index) === term);
+  }
+
+  /** Opens a backup. `withTail` includes unapplied entries, which may not be committed. `atLeast`: see `SnapshotSource`. */
+  open(withTail: boolean, atLeast: LogIndex = 0): Backup {
+    const { log, id, isOpen } = this.#context;
+    if (!isOpen) throw unavailableError("stopping", id, "none");
+    if (log.lastIndex === 0) throw notStartedError();
+    const frames = this.#framesOf(withTail, atLeast);
+    // Read the first frame now, to start the generator. Its `finally` block releases the state machine's copy. If the backup
+    // were closed before the generator had started, that block would never run.
+    let first = frames.next().value as Uint8Array | null;
+    const backup: Backup = {
+      next: () => {
+        if (!this.#open.has(backup)) throw unavailableError("stopping", id, "none");
+        const head = first;
+        first = null;
+        return head ?? this.#next(frames);
+      },
+      end: () => {
+        this.#open.delete(backup);
+        frames.return(undefined);
+        this.#context.schedule();
+      },
+    };
+    this.#open.add(backup);
+    return backup;
+  }
+
+  #framesOf(withTail: boolean, atLeast: LogIndex): Generator<Uint8Array, unknown> {
+    const { options, log, applier } = this.#context;
+    const source = this.#currentSource();
+    if (source !== null)
+      return withTail && this.needsReplay ? readBackupWithTail(source) : readCurrentBackup(source);
+    const copy = applier.copyState();
+    if (copy === null) throw noCopyError();
+    return readSnapshot({ storage: options.storage, log, copy, withTail, atLeast }, 0);
+  }
+
+  #next(frames: Generator<Uint8Array, unknown>): Uint8Array | null {
+    try {
+      const { done, value } = frames.next();
+      return done ? null : value;
+    } catch (error) {
+      // A storage read error is fatal for the node, here as elsewhere. Errors that only invalidate this backup
+      // (`endsOnlyCopy`) are not.
+      if (!endsOnlyCopy(error)) this.#context.fail(error);
+      throw error;
+    }
+  }
+
+  /** Ends the copies that have begun. Their readers get an error. */
+  endOpen(): void {
+    for (const backup of [...this.#open]) backup.end();
+  }
+
+  /** Aborts all open and waiting backups when the node stops. */
+  close(): void {
+    this.endOpen();
+    const error = unavailableError("stopping", this.#context.id, "none");
+    for (const { reject } of this.#waiting.splice(0)) reject(error);
+  }
+}
+
+function notStartedError(): RaftLiteError {
+  return new RaftLiteError("no-data", "this node has no data yet", { status: 503 });
+}
+
+function noCopyError(): RaftLiteError {
+  const message = "this node's state machine does not support copying its state (StateMachine.stateTables)";
+  return new RaftLiteError("no-copy", message, { status: 501 });
+}

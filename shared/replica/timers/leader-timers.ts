@@ -1,0 +1,208 @@
+import type { LogIndex, Term } from "../../raft/types.ts";
+import type { Payload } from "../../storage/entry.ts";
+import { SESSION_SCHEMA } from "../../storage/entry.ts";
+import type { Due } from "../deadline-queue.ts";
+import { DeadlineQueue } from "../deadline-queue.ts";
+import type { Uses } from "../node-context.ts";
+import type { ReadIndexQueue } from "../reads/read-index-queue.ts";
+import type { Timers } from "../state-machine/state-machine.ts";
+
+type TimersContext = Uses<"applier" | "clock" | "options" | "raft" | "tail" | "entryTime" | "view">;
+
+interface RunningTimer extends Due {
+  readonly name: string;
+}
+
+interface TimerRenewal {
+  readonly names: readonly string[];
+  readonly respond: (index: LogIndex) => void;
+}
+
+/** A renewal that is not confirmed within this time is dropped. The requesting node has retried by then. */
+const CONFIRM_TIMEOUT_MS = 5000;
+/** The retry delay after Raft has rejected the proposal of a timer's expiry. */
+const PROPOSE_RETRY_MS = 100;
+/**
+ * A routine renewal waits for the next heartbeat, which confirms it without further messages. These limits define it:
+ *
+ * - The wait is short, and the timer is far from its end. So a session with a short TTL never waits.
+ * - The timer was restarted a few seconds ago, as by a client with the default TTL. So a program that renews many sessions one
+ *   after the other falls behind only until their age reaches the maximum.
+ */
+const ROUTINE = { maxHeartbeatMs: 100, minLeftMs: 15_000, minAgeMs: 3000, maxAgeMs: 4000 } as const;
+
+/**
+ * Runs the state machine's timers, such as session TTLs, in the leader's memory. When a timer expires, the leader appends a
+ * log entry instead of changing the state, so the expiry takes effect at the same index on all nodes. A new leader restarts
+ * all timers, because it cannot know when its predecessor renewed them.
+ */
+export class LeaderTimers {
+  readonly #context: TimersContext;
+  readonly #reads: ReadIndexQueue;
+  /** The term in which this node runs the timers; 0 if it does not run them; -1 after `drop`, to force a reset. */
+  #term: Term = 0;
+  /** The running timers, by name. A timer is removed when its expiry entry is appended to the log. */
+  readonly #running = new Map<string, RunningTimer>();
+  readonly #queue = new DeadlineQueue<RunningTimer>();
+  /**
+   * The index of the last expiry entry. The next expiry waits until that entry is applied, so that one turn does not handle
+   * thousands of them.
+   */
+  #lastExpiryIndex: LogIndex = 0;
+  /** The renewals that a majority has confirmed. */
+  #confirmed: TimerRenewal[] = [];
+  /** The routine renewals that wait for the next heartbeat. */
+  #deferred: TimerRenewal[] = [];
+
+  constructor(context: TimersContext, reads: ReadIndexQueue) {
+    this.#context = context;
+    this.#reads = reads;
+  }
+
+  get #timers(): Timers | undefined {
+    return this.#context.options.stateMachine.leaderTimers;
+  }
+
+  /**
+   * Whether any timer exists, such as a session's TTL. The cluster must not quiesce then: a quiesced leader may be evicted
+   * from memory, and the timers run only in its memory.
+   */
+  get hasTimers(): boolean {
+    return (this.#timers?.running.size ?? 0) > 0;
+  }
+
+  /** The monotonic time at which `proposeDue` next has work to do. */
+  get deadline(): number {
+    return this.#lastExpiryIndex > this.#context.applier.applied
+      ? Number.POSITIVE_INFINITY
+      : this.#queue.deadline;
+  }
+
+  /** Returns the time until the timer expires, or null if this node does not run that timer. */
+  timeLeftMs(name: string): number | null {
+    const running = this.#running.get(name);
+    return running === undefined ? null : Math.max(0, running.deadline - this.#context.clock.now());
+  }
+
+  /**
+   * Restarts all timers if this node has become the leader, and drops them if it has lost leadership. Returns whether it runs
+   * the timers. A new leader first applies the entries already in its log, because one of them may expire a timer, which
+   * must not be restarted.
+   */
+  #syncWithLeadership(): boolean {
+    const { raft, applier } = this.#context;
+    const isActive = applier.applied >= raft.leadsFrom && applier.problem === null;
+    const term = isActive ? raft.term : 0;
+    if (term === this.#term) return isActive;
+    // An expiry that was proposed before the state machine was erased may still be in the log.
+    this.#lastExpiryIndex = isActive && this.#term === -1 ? raft.lastIndex : 0;
+    this.#term = term;
+    this.#running.clear();
+    this.#queue.takeAll();
+    this.#confirmed = [];
+    this.#deferred = [];
+    const timers = this.#timers;
+    if (timers === undefined) return isActive;
+    timers.onChange = isActive ? (name) => this.#restart(name) : null;
+    if (isActive) for (const name of timers.running.keys()) this.#restart(name);
+    return isActive;
+  }
+
+  /** Invalidates all running timers. Called before the state machine is erased. */
+  drop(): void {
+    this.#term = -1;
+  }
+
+  #restart(name: string, durationMs = this.#timers?.running.get(name)): void {
+    const previous = this.#running.get(name);
+    if (previous !== undefined) this.#queue.remove(previous);
+    this.#running.delete(name);
+    if (durationMs === undefined) return;
+    const { clock } = this.#context;
+    const running = { name, deadline: clock.now() + durationMs + (clock.maxErrorMs ?? 0), position: -1 };
+    this.#running.set(name, running);
+    this.#queue.add(running);
+  }
+
+  /** Restarts the named timers, except those whose expiry entry is already in the log. */
+  #restartIfRunning(names: readonly string[]): void {
+    for (const name of names) if (this.#running.has(name)) this.#restart(name);
+  }
+
+  /**
+   * Restarts timers, and calls `respond` with an index once the renewal is confirmed. Each named timer that still exists
+   * at that index or later runs for its full duration from that call. `respond` is not called if this node is not the
+   * leader, or loses leadership.
+   */
+  renew(names: readonly string[], respond: (index: LogIndex) => void): void {
+    if (!this.#syncWithLeadership()) return;
+    const { raft, view } = this.#context;
+    const beatsSoon =
+      !raft.quiet && view.peers.length > 0 && raft.settings.heartbeatMs <= ROUTINE.maxHeartbeatMs;
+    if (beatsSoon && names.every((name) => this.#isRoutine(name))) this.#deferred.push({ names, respond });
+    else this.#confirm(names, respond);
+  }
+
+  #isRoutine(name: string): boolean {
+    const leftMs = this.timeLeftMs(name) ?? 0;
+    const ageMs = (this.#timers?.running.get(name) ?? 0) - leftMs;
+    return leftMs >= ROUTINE.minLeftMs && ageMs >= ROUTINE.minAgeMs && ageMs <= ROUTINE.maxAgeMs;
+  }
+
+  /** Starts the confirmation of the routine renewals. Called at each deadline of the core, and so before each heartbeat. */
+  confirmDeferred(): void {
+    if (this.#deferred.length === 0 || !this.#syncWithLeadership()) return;
+    for (const { names, respond } of this.#deferred.splice(0)) this.#confirm(names, respond);
+  }
+
+  #confirm(names: readonly string[], respond: (index: LogIndex) => void): void {
+    const { clock } = this.#context;
+    this.#restartIfRunning(names);
+    const term = this.#term;
+    // A majority must confirm this leader. Otherwise a leader that was deposed during a pause could renew a timer that its
+    // successor has expired. The read also waits for every destroy that has been acknowledged.
+    const resolve = () => {
+      if (this.#term === term) this.#confirmed.push({ names, respond });
+    };
+    this.#reads.add({ deadline: clock.now() + CONFIRM_TIMEOUT_MS, resolve, reject: () => undefined });
+  }
+
+  /**
+   * Responds to the confirmed renewals once every expiry in the log is applied, because it may end a timer that is being
+   * renewed. docs/internals/store.md explains why other entries need not commit first.
+   *
+   * The timers are restarted here, so that a slow confirmation does not shorten them.
+   */
+  noticeApplied(): void {
+    if (!this.#syncWithLeadership() || this.#confirmed.length === 0) return;
+    const { applied } = this.#context.applier;
+    if (this.#lastExpiryIndex > applied) return;
+    for (const { names, respond } of this.#confirmed.splice(0)) {
+      this.#restartIfRunning(names);
+      respond(applied);
+    }
+  }
+
+  /**
+   * Appends one log entry for the expired timers. Unlike a client's command, it has no origin and is never resent to a later
+   * leader, which may have renewed those timers.
+   */
+  proposeDue(now: number): void {
+    if (!this.#syncWithLeadership() || now < this.deadline) return;
+    const { raft, tail, entryTime } = this.#context;
+    const taken: string[] = [];
+    const bytes = this.#timers!.expiry(this.#takeDue(now, taken));
+    const data: Payload = { time: tail.nextTime(entryTime), origin: null, schema: SESSION_SCHEMA, bytes };
+    const result = raft.step({ type: "propose", proposals: [{ size: bytes.length, data }] }, now);
+    if (result.accepted) this.#lastExpiryIndex = result.first;
+    else for (const name of taken) this.#restart(name, PROPOSE_RETRY_MS);
+  }
+
+  *#takeDue(now: number, taken: string[]): Generator<string, void> {
+    for (let due = this.#queue.takeDue(now); due !== undefined; due = this.#queue.takeDue(now)) {
+      this.#running.delete(due.name);
+      taken.push(due.name);
+      yield due.name;
+    }
+  }
+}

@@ -1,0 +1,252 @@
+import type { RaftLiteError } from "../../errors.ts";
+import type { LogEntry } from "../../storage/entry.ts";
+import { callOf } from "../../storage/entry.ts";
+import type { Due } from "../deadline-queue.ts";
+import { DeadlineQueue } from "../deadline-queue.ts";
+import type { WriteQueueLimits } from "../defaults.ts";
+import { DEFAULT_MAX_WAITING_BYTES, DEFAULT_WRITE_QUEUE_LIMITS } from "../defaults.ts";
+import type { Uses } from "../node-context.ts";
+import { MAX_WAITING } from "../refusals.ts";
+import type { CommandOutcome, RequestOptions, StartWrite } from "../requests.ts";
+import type { Command } from "../state-machine/command.ts";
+import type { StoreKind } from "../state-machine/kind.ts";
+import { MAX_KEYS_PER_PREFIX } from "./apply-backlog.ts";
+import type { LoadSample } from "./write-window.ts";
+import { WriteWindow } from "./write-window.ts";
+
+type WriteQueueContext = Uses<"applier" | "busyMs" | "clock" | "kind" | "options" | "schedule"> & {
+  longestTurnWaitMs: number;
+};
+
+/** Writing this many bytes costs about as much as changing one key. */
+const BYTES_PER_CHANGE = 1024;
+/** The typical size of an operation in a batch. */
+const BYTES_PER_OPERATION = 64;
+/** Parsing this many bytes takes about 10 ms. The window alone would not bound that, because a write may be refused. */
+const PARSED_BYTES_PER_TURN = 512 << 10;
+/** For this long after an accepted write has timed out, having spent most of its time in the queue, the node is overloaded. */
+const OVERLOAD_MS = 10_000;
+
+export interface QueuedWrite {
+  /** An `unparsed` write is a large one that is still a request's body. */
+  readonly kind: "small" | "large" | "unparsed";
+  readonly bytes: number;
+  readonly options: RequestOptions;
+  readonly start: StartWrite;
+}
+
+interface WaitingWrite extends QueuedWrite, Due {
+  readonly resolve: (outcome: Promise<CommandOutcome>) => void;
+  readonly reject: (error: RaftLiteError) => void;
+}
+
+export interface Tally {
+  count: number;
+  bytes: number;
+}
+
+/**
+ * Holds large writes to the key-value store back before the node accepts them, so that small writes, reads and renewals need
+ * not wait for a whole bulk load. Large writes leave in order of arrival, as the `WriteWindow` allows. A small write waits only
+ * for the writes that are ahead of it on its own connection.
+ *
+ * A waiting write has no sequence number and is in no log, so it can always fail with the outcome `none`.
+ */
+export class WriteQueue {
+  /** The waiting writes of each size. They count against separate limits, so that large writes cannot crowd out small ones. */
+  readonly large: Tally = { count: 0, bytes: 0 };
+  readonly small: Tally = { count: 0, bytes: 0 };
+  /** The reads and renewals that the node has begun. */
+  reads = 0;
+  readonly #context: WriteQueueContext;
+  /** undefined if a program wraps the store. Writes are then judged by their bytes alone. */
+  readonly #store: StoreKind | undefined;
+  readonly #limits: WriteQueueLimits;
+  readonly #window: WriteWindow;
+  #bytesInFlight = 0;
+  #overloadedUntil = Number.NEGATIVE_INFINITY;
+  readonly #waiting = new DeadlineQueue<WaitingWrite>();
+  /** The large writes that may still be accepted, in order of arrival. */
+  readonly #line = new Set<WaitingWrite>();
+  /** The first write of each connection is a large one. */
+  readonly #ofConnections = new Map<object, Set<WaitingWrite>>();
+  readonly #ofCalls = new Map<string, Set<WaitingWrite>>();
+
+  constructor(context: WriteQueueContext) {
+    this.#context = context;
+    this.#store = context.kind.type === "store" ? context.kind : undefined;
+    this.#limits = context.options.writeQueueLimits ?? DEFAULT_WRITE_QUEUE_LIMITS;
+    this.#window = new WriteWindow(this.#limits);
+  }
+
+  get size(): number {
+    return this.large.count + this.small.count;
+  }
+
+  get deadline(): number {
+    return this.#waiting.deadline;
+  }
+
+  isLarge(command: Command): boolean {
+    const { smallBytes, smallOperations } = this.#limits;
+    return command.bytes.length > smallBytes || this.#store?.hasFewKeys(command, smallOperations) === false;
+  }
+
+  /** Whether a waiting write is ahead of a new one on its connection. */
+  hasWritesOf(connection: object): boolean {
+    return this.#ofConnections.has(connection);
+  }
+
+  /** A small write must have writes ahead of it on its connection. */
+  add(queued: QueuedWrite): Promise<CommandOutcome> {
+    return new Promise((resolve, reject) => {
+      const { connection, call, timeoutMs } = queued.options;
+      const write = {
+        ...queued,
+        deadline: this.#context.clock.now() + timeoutMs,
+        position: -1,
+        resolve,
+        reject,
+      };
+      this.#waiting.add(write);
+      this.#count(write, 1);
+      if (write.kind !== "small") this.#line.add(write);
+      if (connection !== undefined)
+        this.#ofConnections.getOrInsertComputed(connection, () => new Set()).add(write);
+      if (call !== undefined) this.#ofCalls.getOrInsertComputed(call.id, () => new Set()).add(write);
+      this.#context.schedule();
+    });
+  }
+
+  /** Counts a large command that has left the queue against the window, until it has an outcome. */
+  track(command: Command, { timeoutMs, waitedMs = 0 }: RequestOptions, outcome: Promise<unknown>): void {
+    const { length } = command.bytes;
+    const changes = this.#store?.changesIn(command, MAX_KEYS_PER_PREFIX) ?? length / BYTES_PER_OPERATION;
+    const cost = changes + Math.ceil(length / BYTES_PER_CHANGE);
+    const inFlight = this.#window.begin(cost, this.#takeSample());
+    this.#bytesInFlight += length;
+    const end = (hasSucceeded: boolean) => (): void => {
+      this.#bytesInFlight -= length;
+      const sample = this.#takeSample();
+      this.#window.end(inFlight, sample, hasSucceeded);
+      if (!hasSucceeded && waitedMs > timeoutMs && sample.now >= inFlight.now + timeoutMs)
+        this.#overloadedUntil = sample.now + OVERLOAD_MS;
+      if (this.#line.size > 0) this.#context.schedule();
+    };
+    outcome.then(end(true), end(false));
+  }
+
+  /** A large command that has left the queue to wait for a cluster version takes memory, but no place in the window. */
+  countHeld({ bytes }: Command, outcome: Promise<unknown>): void {
+    this.large.bytes += bytes.length;
+    const end = (): void => {
+      this.large.bytes -= bytes.length;
+    };
+    outcome.then(end, end);
+  }
+
+  /** Rejects the writes that have timed out, and starts those that have room. Call it in each loop turn while writes wait. */
+  poll(now: number, timeoutError: () => RaftLiteError): void {
+    for (let due = this.#waiting.takeDue(now); due !== undefined; due = this.#waiting.takeDue(now)) {
+      this.#remove(due);
+      due.reject(timeoutError());
+      this.#leaveLine(due, now);
+    }
+    let parsedBytes = 0;
+    for (const write of this.#line) {
+      if (!this.#hasRoom) return;
+      if (parsedBytes >= PARSED_BYTES_PER_TURN) {
+        this.#context.schedule();
+        return;
+      }
+      if (!this.#isTooLate(write, now)) {
+        if (write.kind === "unparsed") parsedBytes += write.bytes;
+        this.#start(write, now);
+      }
+      this.#leaveLine(write, now);
+    }
+  }
+
+  /** Answers the waiting retries of a call that has just been applied. */
+  noticeApplied({ data }: LogEntry, now: number): void {
+    const id = callOf(data.origin)?.id;
+    if (id === undefined || this.#context.applier.dedup.calls.indexOf(id) === undefined) return;
+    for (const write of this.#ofCalls.get(id) ?? []) {
+      this.#start(write, now);
+      this.#leaveLine(write, now);
+    }
+  }
+
+  rejectAll(error: RaftLiteError): void {
+    for (const write of this.#waiting.takeAll()) {
+      this.#count(write, -1);
+      write.reject(error);
+    }
+    this.#line.clear();
+    this.#ofConnections.clear();
+    this.#ofCalls.clear();
+  }
+
+  /** Large writes take at most half of the room for pending commands, which leaves the rest to small ones. */
+  get #hasRoom(): boolean {
+    const { maxWaitingBytes = DEFAULT_MAX_WAITING_BYTES } = this.#context.options;
+    const window = this.#window;
+    return window.isOpen && 2 * window.count < MAX_WAITING && 2 * this.#bytesInFlight < maxWaitingBytes;
+  }
+
+  /**
+   * Whether to pass over a write, which then times out with the outcome `none`. Under a lasting overload, every write would
+   * otherwise be accepted just in time to fail with an unknown outcome.
+   */
+  #isTooLate({ deadline, options }: WaitingWrite, now: number): boolean {
+    if (now >= this.#overloadedUntil || this.#line.size === 1) return false;
+    return deadline - now < Math.min(2 * this.#window.latencyMs, options.timeoutMs / 2);
+  }
+
+  #takeSample(): LoadSample {
+    const context = this.#context;
+    const { clock, applier, longestTurnWaitMs: turnWaitMs } = context;
+    context.longestTurnWaitMs = 0;
+    return { now: clock.now(), busyMs: context.busyMs(), requests: applier.applied + this.reads, turnWaitMs };
+  }
+
+  #start(write: WaitingWrite, now: number): void {
+    this.#remove(write);
+    const timeoutMs = Math.max(1, write.deadline - now);
+    const options = { ...write.options, timeoutMs, waitedMs: write.options.timeoutMs - timeoutMs };
+    write.resolve(new Promise((resolve) => resolve(write.start(options))));
+  }
+
+  #remove(write: WaitingWrite): void {
+    const { call, timeoutMs, timing } = write.options;
+    if (timing !== undefined) timing.queuedMs += this.#context.clock.now() - (write.deadline - timeoutMs);
+    this.#waiting.remove(write);
+    this.#count(write, -1);
+    if (call !== undefined) removeFrom(this.#ofCalls, call.id, write);
+  }
+
+  /** Lets the writes behind `write` move up, and starts the small ones that waited only for it. */
+  #leaveLine(write: WaitingWrite, now: number): void {
+    const { connection } = write.options;
+    this.#line.delete(write);
+    if (connection === undefined) return;
+    removeFrom(this.#ofConnections, connection, write);
+    for (const next of this.#ofConnections.get(connection) ?? []) {
+      if (next.kind !== "small") return;
+      removeFrom(this.#ofConnections, connection, next);
+      // An overdue write is left for `poll` to reject.
+      if (next.deadline > now) this.#start(next, now);
+    }
+  }
+
+  #count({ kind, bytes }: WaitingWrite, sign: 1 | -1): void {
+    const tally = kind === "small" ? this.small : this.large;
+    tally.count += sign;
+    tally.bytes += sign * bytes;
+  }
+}
+
+function removeFrom<Key>(sets: Map<Key, Set<WaitingWrite>>, key: Key, write: WaitingWrite): void {
+  const set = sets.get(key);
+  if (set?.delete(write) && set.size === 0) sets.delete(key);
+}

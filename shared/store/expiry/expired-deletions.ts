@@ -1,0 +1,112 @@
+import type { LogIndex, Term } from "../../raft/types.ts";
+import type { Uses } from "../../replica/node-context.ts";
+import type { KeyRange } from "../../replica/requests.ts";
+import { unappliedEntries } from "../../replica/writes/unapplied-entries.ts";
+import type { CommandBytes } from "../../storage/entry.ts";
+import type { ExpiredKey, Expiries } from "./expiries.ts";
+
+type DeletionsContext = Uses<"applier" | "lastWallTime" | "raft" | "tail">;
+
+/** Appends a command of the leader's own, and returns its index or the reason for its refusal. */
+type Append = (command: CommandBytes) => LogIndex | string;
+
+/** The most steps of a search, which does not pause. They cover the prefixes that one transaction may read. */
+const MAX_STEPS = 256;
+
+/**
+ * At the leader, deletes particular expired keys ahead of the rounds of `KeyExpiry`, because a read or a condition is about
+ * to see them. The leader's clock decides here too.
+ */
+export class ExpiredDeletions {
+  readonly #context: DeletionsContext;
+  readonly #expiries: Expiries;
+  #term: Term = 0;
+  /** The last index that `#expiring` covers. */
+  #seen: LogIndex = 0;
+  /** The unapplied entries that have expiring puts, in log order, each with its earliest expiry time. */
+  readonly #expiring = new Map<LogIndex, number>();
+  /** A lower bound on the times in `#expiring`. */
+  #earliest = Number.POSITIVE_INFINITY;
+  /** The indexes of the unapplied deletions, in log order and by `idOf`. Many requests may meet the same key. */
+  readonly #deleting = new Map<string, LogIndex>();
+
+  constructor(context: DeletionsContext, expiries: Expiries) {
+    this.#context = context;
+    this.#expiries = expiries;
+  }
+
+  /**
+   * Makes sure that the log deletes the expired keys in the ranges. Returns the index after which they are gone, which is 0 if
+   * there are none, or the reason why the caller must try again. `rangesOf` is called only while a key is due.
+   */
+  ensure(rangesOf: () => readonly KeyRange[], append: Append): LogIndex | string {
+    const time = this.#context.lastWallTime;
+    this.#followLog();
+    if (Math.min(this.#earliest, this.#expiries.nextAt ?? Number.POSITIVE_INFINITY) > time) return 0;
+    const ranges = rangesOf();
+    if (ranges.length === 0) return 0;
+    const found = this.#inUnappliedPuts(ranges, time);
+    let steps = 0;
+    for (const keys of this.#expiries.expiredIn(ranges, time)) {
+      found.push(...keys);
+      if (++steps > MAX_STEPS) break;
+    }
+    const fresh = new Map(
+      found.map((one) => [idOf(one), one] as const).filter(([id]) => !this.#deleting.has(id)),
+    );
+    for (const keys of this.#expiries.inBatches([...fresh.values()])) {
+      const index = append(this.#expiries.deletionOf(keys));
+      if (typeof index === "string") return index;
+      for (const one of keys) this.#deleting.set(idOf(one), index);
+    }
+    if (steps > MAX_STEPS) return "not-ready";
+    return found.reduce((last, one) => Math.max(last, this.#deleting.get(idOf(one))!), 0);
+  }
+
+  #followLog(): void {
+    const { applier, raft } = this.#context;
+    if (this.#term !== raft.term) {
+      this.#term = raft.term;
+      this.#seen = 0;
+      this.#expiring.clear();
+      this.#deleting.clear();
+    }
+    for (const index of this.#expiring.keys()) {
+      if (index > applier.applied) break;
+      this.#expiring.delete(index);
+    }
+    for (const [id, index] of this.#deleting) {
+      if (index > applier.applied) break;
+      this.#deleting.delete(id);
+    }
+    for (const entry of unappliedEntries(this.#context, this.#seen + 1)) {
+      const at = this.#expiries.firstIn(entry);
+      if (at === null) continue;
+      this.#expiring.set(entry.index, at);
+      this.#earliest = Math.min(this.#earliest, at);
+    }
+    this.#seen = raft.lastIndex;
+  }
+
+  /** Finds the puts that have expired before they are applied, as after a restart or when `update` keeps an expiry time. */
+  #inUnappliedPuts(ranges: readonly KeyRange[], time: number): ExpiredKey[] {
+    if (this.#earliest > time) return [];
+    this.#earliest = Number.POSITIVE_INFINITY;
+    const keys = new Set(ranges.map(({ key }) => key));
+    const prefixes = ranges.filter(({ isPrefix }) => isPrefix);
+    const isInRange = ({ key }: ExpiredKey) =>
+      keys.has(key) || prefixes.some((one) => key.startsWith(one.key));
+    const found: ExpiredKey[] = [];
+    for (const [index, at] of this.#expiring) {
+      this.#earliest = Math.min(this.#earliest, at);
+      if (at > time) continue;
+      for (const entry of unappliedEntries(this.#context, index, index))
+        found.push(...this.#expiries.expiredPuts(entry, time).filter(isInRange));
+    }
+    return found;
+  }
+}
+
+function idOf({ key, revision }: ExpiredKey): string {
+  return `${revision} ${key}`;
+}

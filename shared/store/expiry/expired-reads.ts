@@ -1,0 +1,137 @@
+import type { Uses } from "../../replica/node-context.ts";
+import { MAX_WAITING, overloadedError, unavailableError } from "../../replica/refusals.ts";
+import type { KeyRange, ReadPoint } from "../../replica/requests.ts";
+import type { Renewals } from "../../replica/timers/renewals.ts";
+import type { ExpiredKey, Expiries } from "./expiries.ts";
+
+type ReadsContext = Uses<"applier" | "clock" | "diskQuota" | "isRunning" | "options" | "schedule">;
+type Prepared = Pick<ReadPoint, "expiredUpTo" | "recheck">;
+
+/** The steps of searches that all reads together take before the event loop runs. */
+const STEPS_PER_TASK = 16;
+/**
+ * A search is repeated after deletions, because a put that had already expired may have been applied meanwhile. The
+ * limit ends the read at a node whose clock is far ahead, where every new put looks expired.
+ */
+const MAX_PASSES = 16;
+
+/**
+ * Keeps expired keys out of linearizable reads. This node's clock only selects the keys to ask about. The leader deletes those
+ * that are due by its own clock, and the read waits for that entry.
+ */
+export class ExpiredReads {
+  readonly #context: ReadsContext;
+  readonly #renewals: Renewals;
+  readonly #expiries: Expiries;
+  #steps = 0;
+  #pause: Promise<void> | null = null;
+
+  constructor(context: ReadsContext, renewals: Renewals, expiries: Expiries) {
+    this.#context = context;
+    this.#renewals = renewals;
+    this.#expiries = expiries;
+  }
+
+  /**
+   * Completes a read of `keys` whose read index is applied. Returns a promise only if a key of the store is due. `deadline` is
+   * in monotonic time.
+   */
+  prepare(
+    keys: readonly KeyRange[] | "any",
+    deadline: number,
+    timeoutMs: number,
+  ): Prepared | Promise<Prepared> {
+    const { clock } = this.#context;
+    const time = clock.wallTime();
+    const isDue = this.#isDue(time);
+    if (keys === "any")
+      return isDue ? this.#removeFirst(time, deadline).then((expiredUpTo) => ({ expiredUpTo })) : {};
+    const recheck = async (ranges: readonly KeyRange[]) => {
+      if (this.#isDue(time)) await this.#remove(ranges, time, clock.now() + timeoutMs);
+    };
+    return isDue ? this.#hide(keys, time, deadline).then((skipped) => skipped ?? { recheck }) : { recheck };
+  }
+
+  /** Has the expired keys in `ranges` deleted. Returns null, unless the read must skip other expired keys itself. */
+  async #hide(ranges: readonly KeyRange[], time: number, deadline: number): Promise<Prepared | null> {
+    if (!this.#canDelete) return { expiredUpTo: time };
+    const hasSearched = await this.#remove(ranges, time, deadline);
+    // The search ends with the page. Deletions that are applied before the read may move the page's end beyond that.
+    if (!hasSearched || !ranges.some(({ page }) => page)) return null;
+    const expiredUpTo = await this.#removeFirst(time, deadline);
+    return expiredUpTo > 0 ? { expiredUpTo } : null;
+  }
+
+  /** Reads must work on a disk that has no space even for a deletion. This node's clock then decides alone. */
+  get #canDelete(): boolean {
+    return this.#context.diskQuota.fits(1, true);
+  }
+
+  #isDue(time: number): boolean {
+    return (this.#expiries.nextAt ?? Number.POSITIVE_INFINITY) <= time;
+  }
+
+  /** Resolves with whether a prefix was searched key by key. */
+  async #remove(ranges: readonly KeyRange[], time: number, deadline: number): Promise<boolean> {
+    let hasSearched = false;
+    for (let pass = 0; pass < MAX_PASSES; pass++) {
+      this.#checkRunning();
+      let hasChanged = false;
+      for (const found of this.#expiries.expiredIn(ranges, time)) {
+        if (found.length === 0) {
+          hasSearched = true;
+          await this.#nextStep();
+        }
+        for (const keys of this.#expiries.inBatches(found))
+          if (await this.#ask(keys, deadline)) hasChanged = true;
+      }
+      if (!hasChanged) break;
+    }
+    return hasSearched;
+  }
+
+  /**
+   * For a read whose keys are unknown, has the first batch of expired keys deleted. Returns the time up to which the read must
+   * skip the others, or 0. The log's time has passed it, so the leader's clock agrees that they have expired.
+   */
+  async #removeFirst(time: number, deadline: number): Promise<number> {
+    this.#checkRunning();
+    while (this.#isDue(time)) {
+      if (!this.#canDelete) return time;
+      const keys = this.#expiries.firstDue(time);
+      if (keys.length === 0) await this.#nextStep();
+      else if (!(await this.#ask(keys, deadline))) break;
+      else if (this.#context.applier.appliedTime >= time) return time;
+    }
+    return 0;
+  }
+
+  /** Resolves with false if the leader has deleted none of the keys, because its clock is behind this node's. */
+  async #ask(keys: readonly ExpiredKey[], deadline: number): Promise<boolean> {
+    // Leave room for the renewals of sessions.
+    if (this.#renewals.count >= MAX_WAITING / 2) throw overloadedError(this.#renewals.count);
+    await new Promise<void>((resolve, reject) => {
+      this.#renewals.addExpired({ names: keys.map(({ key }) => key), deadline, resolve, reject });
+      this.#context.schedule();
+    });
+    this.#checkRunning();
+    return keys.some((one) => !this.#expiries.isStored(one));
+  }
+
+  async #nextStep(): Promise<void> {
+    while (this.#steps >= STEPS_PER_TASK) {
+      this.#pause ??= new Promise<void>((resolve) => this.#context.options.host.defer(resolve)).then(() => {
+        this.#steps = 0;
+        this.#pause = null;
+      });
+      await this.#pause;
+    }
+    this.#steps++;
+    this.#checkRunning();
+  }
+
+  /** Call it after each pause, because the store's tables may be closed or replaced once the loop has ended. */
+  #checkRunning(): void {
+    if (!this.#context.isRunning) throw unavailableError("stopping", this.#context.options.id, "none");
+  }
+}
