@@ -32,6 +32,7 @@ export type { ArgumentSchema } from "../shared/programs/objects/schemas.ts";
 export type { LogIndex } from "../shared/raft/types.ts";
 export type { CommandOutcome, RequestOptions } from "../shared/replica/requests.ts";
 export type { Command, TextCommand } from "../shared/replica/state-machine/command.ts";
-export type { StateMachine, StateTables } from "../shared/replica/state-machine/state-machine.ts";
+export type { StateMachine } from "../shared/replica/state-machine/state-machine.ts";
 export type { LogEntry } from "../shared/storage/entry.ts";
 export type { DurableStorage } from "../shared/storage/port.ts";
+export type { StateTables } from "../shared/storage/table-names.ts";

@@ -7,9 +7,9 @@
 
 export type { Health, LogLine, NodeStatus, PeerStatus } from "../shared/health/status.ts";
 export type { NodeOptions } from "../shared/membership/node-options.ts";
+export type { SingleMessageType } from "../shared/membership/single-message.ts";
 export type { NodeApi } from "../shared/node/api.ts";
 export { RaftNode } from "../shared/node/node.ts";
-export type { SingleMessageType } from "../shared/peers/single-message.ts";
 export type { ExchangeReply } from "../shared/peers/wire/exchange.ts";
 export type { Refusal } from "../shared/protocol/refusal.ts";
 export { refusal } from "../shared/protocol/refusal.ts";
@@ -39,6 +39,7 @@ export type {
   WaitOptions,
 } from "../shared/replica/requests.ts";
 export type { Command, TextCommand } from "../shared/replica/state-machine/command.ts";
-export type { StateMachine, StateTables } from "../shared/replica/state-machine/state-machine.ts";
+export type { StateMachine } from "../shared/replica/state-machine/state-machine.ts";
 export type { LogEntry, Origin, Payload } from "../shared/storage/entry.ts";
 export type { DurableStorage } from "../shared/storage/port.ts";
+export type { StateTables } from "../shared/storage/table-names.ts";

@@ -11,7 +11,7 @@ import { readCurrentBackup } from "../../shared/replica/snapshots/current-backup
 import type { SnapshotEnd } from "../../shared/replica/snapshots/frames.ts";
 import { SnapshotFrameReader } from "../../shared/replica/snapshots/frames.ts";
 import { loadBackup } from "../../shared/replica/snapshots/restore.ts";
-import { kindOf } from "../../shared/replica/state-machine/kind.ts";
+import { canCopyCurrent, kindOf } from "../../shared/replica/state-machine/kind.ts";
 import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import { CONFIGURATION_KIND } from "../../shared/storage/entry-row.ts";
 import { isBuiltIn } from "../../shared/storage/table-names.ts";
@@ -103,7 +103,7 @@ async function* secondPass(
   try {
     const { log, applier } = await loadBackup(storage, readBackupFile(plain), machine, { ...IDS, clusterId });
     const kind = kindOf(machine);
-    if (kind.type === "custom" || !kind.canCopyCurrent()) return yield* createReadStream(plain);
+    if (!canCopyCurrent(kind)) return yield* createReadStream(plain);
     rmSync(plain);
     for (const part of readCurrentBackup({ storage, log, tail: new LogTail(log), applier, kind }))
       if (part.length > 0) yield part;

@@ -1,6 +1,6 @@
-import { failureOfError } from "../../shared/health/peers/peer-health.ts";
 import type { SurveyingNode } from "../../shared/membership/auto-join.ts";
 import { refusalBy, unreadableRefusal } from "../../shared/membership/identity/peer-refusals.ts";
+import { failureOfError } from "../../shared/peers/rpc-failure.ts";
 import type { Introduction } from "../../shared/peers/wire/exchange.ts";
 import { decodeResponse, encodeExchange } from "../../shared/peers/wire/wire.ts";
 import type { TransportReply } from "../../shared/replica/ports.ts";

@@ -4,7 +4,6 @@ import { RaftNode } from "../../shared/node/node.ts";
 import { defaultTimings } from "../../shared/replica/defaults.ts";
 import type { Clock } from "../../shared/replica/ports.ts";
 import { TransportError } from "../../shared/replica/ports.ts";
-import { expiriesOf } from "../../shared/replica/state-machine/kind.ts";
 import { TimeoutTimer } from "../../shared/replica/timeout-timer.ts";
 import { SESSION_SCHEMA } from "../../shared/storage/entry.ts";
 import { SqliteStorage } from "../../shared/storage/sqlite.ts";
@@ -12,6 +11,7 @@ import { encodeSessionCommand } from "../../shared/store/commands/session-comman
 import { TICK_MS } from "../../shared/store/expiry/key-expiry.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { delayTimer } from "../../shared/store/locks/session-timers.ts";
+import { expiriesOf } from "../../shared/store/store-kind.ts";
 import { afterDelay, realNow } from "./real-time.ts";
 
 /** The node's name in messages. Nothing connects to it. */

@@ -1,15 +1,30 @@
 import { RaftLiteError } from "../errors.ts";
+import type { PeerDirectory } from "../membership/discovery/peer-directory.ts";
 import { unjoinedRestoreText, withFittingAdvice } from "../membership/identity/auto-join-advice.ts";
-import type { Peers } from "../node/peers.ts";
+import type { DivergenceDetector } from "../membership/identity/divergence-detector.ts";
+import type { RollbackDetector } from "../membership/identity/rollback-detector.ts";
+import type { NodeOptions } from "../membership/node-options.ts";
 import { nodesOf } from "../raft/configuration.ts";
+import type { NodeId } from "../raft/types.ts";
+import type { RaftReader } from "../replica/core.ts";
+import type { DiskQuota } from "../replica/disk/disk-quota.ts";
 import { lackingSpaceText } from "../replica/disk/disk-quota.ts";
-import type { Uses } from "../replica/node-context.ts";
+import type { SlowDisk } from "../replica/disk/slow-disk.ts";
+import type { DurableView } from "../replica/durable-view.ts";
+import type { CatchUp } from "../replica/log/catch-up.ts";
+import type { Availability, RequestKind, Unavailable } from "../replica/neighbors.ts";
+import type { Clock } from "../replica/ports.ts";
 import { noLeaderError } from "../replica/refusals.ts";
-import type { ProgramCompatibility } from "../replica/state-machine/fitness.ts";
+import type { Applier } from "../replica/state-machine/applier.ts";
+import type { Fitness } from "../replica/state-machine/fitness.ts";
+import type { Turns } from "../replica/turns.ts";
+import type { LogStore } from "../storage/log-store.ts";
+import type { PeerRecords } from "../storage/peer-records.ts";
 import { contradictionText, lostEntriesText, oldProgramText } from "./log/log-problem.ts";
+import type { PeerWatch } from "./peers/peer-watch.ts";
 
 /** A condition under which a node refuses some requests. */
-export type Blocker =
+type Blocker =
   | "stopping"
   /** This node has found a cluster, but that cluster has no voter slot for it. */
   | "not-a-member"
@@ -49,7 +64,7 @@ type Symptom =
   | "catching-up";
 
 /** A condition that is currently true for the node. Code checks `name`; `text` is a one-line message for users. */
-export interface NodeCondition<Name extends Blocker | Symptom> {
+interface NodeCondition<Name extends Blocker | Symptom> {
   readonly name: Name;
   readonly text: string;
 }
@@ -156,74 +171,77 @@ export const CHECKS = {
   ],
 } as const;
 
-type ConditionsContext = Uses<
-  | "applier"
-  | "catchUp"
-  | "clock"
-  | "diskQuota"
-  | "id"
-  | "isOpen"
-  | "log"
-  | "maxElectionTimeoutMs"
-  | "options"
-  | "peerRecords"
-  | "raft"
-  | "slowDisk"
-  | "view"
->;
+interface ConditionsParts {
+  readonly applier: Applier;
+  readonly catchUp: CatchUp;
+  readonly clock: Clock;
+  readonly diskQuota: DiskQuota;
+  readonly directory: PeerDirectory;
+  readonly divergence: DivergenceDetector;
+  readonly durable: DurableView;
+  readonly fitness: Fitness;
+  readonly id: NodeId;
+  readonly log: LogStore;
+  readonly options: NodeOptions;
+  readonly peerRecords: PeerRecords;
+  readonly raft: RaftReader;
+  readonly rollbackDetector: RollbackDetector;
+  readonly slowDisk: SlowDisk;
+  readonly turns: Turns;
+  readonly watch: PeerWatch;
+}
 
 /** Evaluates the rows of `CHECKS` at one node. */
-export class NodeConditions {
-  readonly #context: ConditionsContext;
-  readonly #peers: Peers;
-  readonly #compatibility: ProgramCompatibility;
+export class NodeConditions implements Availability {
+  readonly #parts: ConditionsParts;
   /** False once it is certain that `restored-directory` never holds again. */
   #mayAwaitJoiner: boolean;
 
-  constructor(context: ConditionsContext, peers: Peers, compatibility: ProgramCompatibility) {
-    this.#context = context;
-    this.#peers = peers;
-    this.#compatibility = compatibility;
-    this.#mayAwaitJoiner = context.options.start?.type === "auto-join" && context.log.firstIndex > 1;
+  constructor(parts: ConditionsParts) {
+    this.#parts = parts;
+    this.#mayAwaitJoiner = parts.options.start?.type === "auto-join" && parts.log.firstIndex > 1;
   }
 
   /** Returns the first condition of the row that holds, or null. */
   firstOf<Name extends Blocker | Symptom>(row: readonly Name[]): NodeCondition<Name> | null {
-    const context = this.#context;
+    const parts = this.#parts;
     for (const name of row) {
       // Test these six conditions inline, without calling `#describe`, because they are checked for every write or loop
       // turn.
       const isRuledOut =
-        (name === "stopping" && context.isOpen) ||
-        (name === "quarantined" && context.peerRecords.problem === null) ||
-        (name === "unfit-program" && this.#compatibility.problem === null) ||
+        (name === "stopping" && parts.turns.isOpen) ||
+        (name === "quarantined" && parts.peerRecords.problem === null) ||
+        (name === "unfit-program" && parts.fitness.problem === null) ||
         (name === "restored-directory" && !this.#mayAwaitJoiner) ||
-        (name === "not-a-member" && this.#peers.directory.discovery.outside === null) ||
-        (name === "program-too-old" && context.applier.problem === null);
+        (name === "not-a-member" && parts.directory.discovery.outside === null) ||
+        (name === "program-too-old" && parts.applier.problem === null);
       const text = isRuledOut ? null : this.#describe(name);
       if (text === null) continue;
-      const { id, start } = context.options;
+      const { id, start } = parts.options;
       return { name, text: withFittingAdvice(text, id, start?.type === "auto-join") };
     }
     return null;
   }
 
-  /** Returns the error for a refused request whose known outcome is `outcome`. */
-  errorOf({ name, text }: NodeCondition<Blocker>, outcome: "none" | "unknown"): RaftLiteError {
+  blockerOf(kind: RequestKind): Unavailable | null {
+    const blocker = this.firstOf<Blocker>(CHECKS[kind]);
+    return blocker && { name: blocker.name, errorOf: (outcome) => this.#errorOf(blocker, outcome) };
+  }
+
+  #errorOf({ name, text }: NodeCondition<Blocker>, outcome: "none" | "unknown"): RaftLiteError {
     if (name === "quarantined" || name === "contradicted" || name === "diverged")
       return noLeaderError("this node is not serving clients", outcome, text);
-    const code = name === "unfit-program" ? this.#compatibility.problem!.code : name;
+    const code = name === "unfit-program" ? this.#parts.fitness.problem!.code : name;
     return new RaftLiteError(code, text, { status: 503, details: { outcome } });
   }
 
-  /** Why no leader is known, as far as this node can tell. */
   whyNoLeader(): string | null {
     return this.firstOf(CHECKS.noLeader)?.text ?? null;
   }
 
-  /** Why a request has timed out, as far as this node can tell. */
   whyNoAnswer(): string | null {
-    const { view, slowDisk } = this.#context;
+    const { slowDisk } = this.#parts;
+    const { view } = this.#parts.durable;
     const cause = view.leader === null ? this.whyNoLeader() : this.#describe("leader-unreachable");
     const { problem } = slowDisk;
     return cause === null || problem === null ? (cause ?? problem) : `${cause}; ${problem}`;
@@ -231,23 +249,24 @@ export class NodeConditions {
 
   /** Returns the text of a condition that `firstOf` has not ruled out, or null if the condition does not hold. */
   #describe(name: Blocker | Symptom): string | null {
-    const { id, view, applier, catchUp, diskQuota, log, raft } = this.#context;
-    const peers = this.#peers;
+    const { id, applier, catchUp, diskQuota, log, raft } = this.#parts;
+    const { view } = this.#parts.durable;
+    const { directory, divergence, rollbackDetector, watch } = this.#parts;
     switch (name) {
       case "stopping":
         return `node ${id} is stopping`;
       case "quarantined":
-        return peers.rollbackDetector.problem;
+        return rollbackDetector.problem;
       case "unfit-program":
-        return this.#compatibility.problem!.message;
+        return this.#parts.fitness.problem!.message;
       case "not-a-member":
-        return peers.directory.discovery.outside!.message;
+        return directory.discovery.outside!.message;
       case "program-too-old":
         return oldProgramText(applier.problem!);
       case "contradicted":
         return view.contradictedBy && contradictionText(view.contradictedBy);
       case "diverged":
-        return peers.divergence.problem;
+        return divergence.problem;
       case "restored-directory":
         this.#mayAwaitJoiner = log.configurations.every(({ configuration }) =>
           nodesOf(configuration).every(({ storeId }) => storeId === log.storeId),
@@ -264,26 +283,27 @@ export class NodeConditions {
       case "no-snapshot-space":
         return diskQuota.lackingForSnapshot === 0 ? null : lackingSpaceText(diskQuota.lackingForSnapshot);
       case "discovery":
-        return peers.directory.problems.describe();
+        return directory.problems.describe();
       case "no-leader":
         return raft.contactAt() === null ? "no leader is known" : null;
       case "contact-lost":
         return this.#describeSilence();
       case "leader-unreachable":
-        return peers.rpc.leaderReach.problem() ?? peers.rpc.forwards.problem();
+        return watch.leaderReach.problem() ?? watch.forwards.problem();
       case "rpcs-refused":
-        return peers.commits.callProblem();
+        return watch.commits.callProblem();
       case "no-majority":
-        return peers.majority.cause();
+        return watch.majority.cause();
       case "commits-stalled":
-        return view.role === "Leader" ? peers.commits.writeProblem() : null;
+        return view.role === "Leader" ? watch.commits.writeProblem() : null;
       case "catching-up":
         return catchUp.problem;
     }
   }
 
   #describeSilence(): string | null {
-    const { raft, clock, maxElectionTimeoutMs } = this.#context;
+    const { raft, clock } = this.#parts;
+    const maxElectionTimeoutMs = raft.maxElectionTimeoutMs();
     const now = clock.now();
     const silentMs = now - (raft.contactAt() ?? now);
     if (silentMs <= maxElectionTimeoutMs) return null;

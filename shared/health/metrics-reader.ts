@@ -1,47 +1,55 @@
-import type { Peers } from "../node/peers.ts";
+import type { PeerDirectory } from "../membership/discovery/peer-directory.ts";
 import { KNOWN_CLUSTER_VERSION } from "../raft/cluster-version.ts";
+import type { NodeId } from "../raft/types.ts";
 import { RELEASE } from "../release.ts";
+import type { RaftReader } from "../replica/core.ts";
+import type { DiskQuota } from "../replica/disk/disk-quota.ts";
 import { bytesLeft } from "../replica/disk/disk-quota.ts";
 import type { GroupCommit } from "../replica/disk/group-commit.ts";
-import type { Uses } from "../replica/node-context.ts";
+import type { SlowDisk } from "../replica/disk/slow-disk.ts";
+import type { DurableView } from "../replica/durable-view.ts";
 import type { Metric, MetricFamily } from "../replica/observe/metrics.ts";
 import { counter, gauge } from "../replica/observe/metrics.ts";
-import type { ClientRequests } from "../replica/writes/client-requests.ts";
+import type { NodeReporter } from "../replica/observe/node-reporter.ts";
+import type { Policy } from "../replica/policy.ts";
+import type { Reads } from "../replica/reads/reads.ts";
+import type { Applier } from "../replica/state-machine/applier.ts";
+import type { Writes } from "../replica/writes/writes.ts";
+import type { LogStore } from "../storage/log-store.ts";
+import type { ClusterSpace } from "./disk/cluster-space.ts";
 import { diskStatusOf, spaceOf } from "./disk/disk-status.ts";
 
-type MetricsContext = Uses<
-  | "applier"
-  | "clock"
-  | "diskQuota"
-  | "id"
-  | "kind"
-  | "knownLagOf"
-  | "log"
-  | "maxElectionTimeoutMs"
-  | "reporter"
-  | "slowDisk"
-  | "view"
->;
+interface MetricsParts {
+  readonly applier: Applier;
+  readonly clusterSpace: ClusterSpace;
+  readonly directory: PeerDirectory;
+  readonly diskQuota: DiskQuota;
+  readonly durable: DurableView;
+  readonly id: NodeId;
+  readonly groupCommit: GroupCommit;
+  readonly log: LogStore;
+  readonly policy: Policy;
+  readonly raft: RaftReader;
+  readonly reads: Reads;
+  readonly reporter: NodeReporter;
+  readonly slowDisk: SlowDisk;
+  readonly writes: Writes;
+}
 
 /** Builds a running node's metrics. */
 export class MetricsReader {
-  readonly #context: MetricsContext;
-  readonly #peers: Peers;
-  readonly #clients: ClientRequests;
-  readonly #groupCommit: GroupCommit;
+  readonly #parts: MetricsParts;
 
-  constructor(context: MetricsContext, peers: Peers, clients: ClientRequests, groupCommit: GroupCommit) {
-    this.#context = context;
-    this.#peers = peers;
-    this.#clients = clients;
-    this.#groupCommit = groupCommit;
+  constructor(parts: MetricsParts) {
+    this.#parts = parts;
   }
 
   /** The caller supplies `isHealthy`, because `health` reads the log, which a snapshot may have replaced. */
   read(isHealthy: boolean): readonly Metric[] {
-    const { applier, log, reporter, slowDisk, view } = this.#context;
-    const { commands, writeQueue, reads, blockingReads } = this.#clients;
-    const writes = commands.count + (writeQueue?.size ?? 0);
+    const { applier, log, reporter, slowDisk } = this.#parts;
+    const { view } = this.#parts.durable;
+    const { directory, groupCommit, policy, reads, writes } = this.#parts;
+    const blockingReads = reads.blocking;
     const { counters } = reporter;
     return [
       gauge("term", "Current term.", view.term),
@@ -53,15 +61,11 @@ export class MetricsReader {
       gauge("durable_index", "Raft index up to which the log is durable on this node.", view.durableIndex),
       gauge("commit_index", "Raft index up to which entries are known to be committed.", view.commitIndex),
       gauge("applied_index", "Raft index up to which entries are applied.", applier.applied),
-      gauge("waiting_commands", "Pending client commands on this node.", writes),
-      gauge("waiting_reads", "Pending linearizable reads on this node.", reads.count),
+      gauge("waiting_commands", "Pending client commands on this node.", writes.count),
+      gauge("waiting_reads", "Pending linearizable reads on this node.", reads.waiting),
       gauge("waiting_for_change", "Clients waiting for a change on this node.", blockingReads.count),
       gauge("boot", "Number of times a node has started with this data directory.", log.boot),
-      gauge(
-        "level",
-        "Cluster version (level) that all members support.",
-        this.#peers.directory.versions.inForce,
-      ),
+      gauge("level", "Cluster version (level) that all members support.", directory.versions.inForce),
       gauge(
         "known_level",
         "Highest cluster version (level) that this release supports.",
@@ -73,7 +77,7 @@ export class MetricsReader {
         "Elapsed time of the disk sync in progress; 0 if there is none.",
         slowDisk.waitedMs / 1000,
       ),
-      ...this.#expiryGauges(),
+      ...(policy.metrics?.() ?? []),
       counter("elections_total", "Elections started by this node.", counters.elections),
       counter("commands_total", "Client commands accepted by this node.", counters.commands),
       counter("reads_total", "Linearizable reads accepted from clients by this node.", counters.reads),
@@ -81,24 +85,16 @@ export class MetricsReader {
       counter("waits_woken_total", "Blocking queries woken by a change.", blockingReads.counters.woken),
       counter("messages_total", "Messages received from other nodes.", counters.messages),
       counter("truncations_total", "Log truncations caused by conflicting entries.", counters.truncations),
-      counter("write_groups_total", "Transactions written and synced.", this.#groupCommit.groups),
+      counter("write_groups_total", "Transactions written and synced.", groupCommit.groups),
     ];
   }
 
-  #expiryGauges(): Metric[] {
-    const { clock, kind } = this.#context;
-    if (kind.type !== "store") return [];
-    const overdueMs = Math.max(0, clock.wallTime() - (kind.expiries.nextAt ?? Number.POSITIVE_INFINITY));
-    const help = "Time since the most overdue key on this node should have expired; 0 if no key is due.";
-    return [gauge("expiry_overdue_seconds", help, overdueMs / 1000)];
-  }
-
   #diskGauges(): Metric[] {
-    const context = this.#context;
-    const space = spaceOf(context);
+    const parts = this.#parts;
+    const space = spaceOf(parts);
     if (space === null) return [];
-    const status = diskStatusOf(space, context, this.#peers);
-    const { used, quota, full, writesRefused = full && context.view.role === "Leader" } = status;
+    const status = diskStatusOf(space, parts);
+    const { used, quota, full, writesRefused = full && parts.durable.view.role === "Leader" } = status;
     return [
       gauge("disk_used_bytes", "Size of this node's data, excluding free pages.", used),
       gauge("disk_quota_bytes", "Disk quota; new values are rejected above 90% of it.", quota),
@@ -114,8 +110,9 @@ export class MetricsReader {
   }
 
   readFamilies(): readonly MetricFamily[] {
-    const { id, view, reporter } = this.#context;
-    const timeoutMs = this.#context.maxElectionTimeoutMs;
+    const { id, reporter } = this.#parts;
+    const { view } = this.#parts.durable;
+    const timeoutMs = this.#parts.raft.maxElectionTimeoutMs();
     return [
       {
         name: "build_info",
@@ -128,7 +125,7 @@ export class MetricsReader {
         help: "Entries that a follower has not acknowledged. Reported by the leader.",
         type: "gauge",
         samples: view.peers.flatMap((peer) => {
-          const value = this.#context.knownLagOf(peer);
+          const value = this.#parts.durable.knownLagOf(peer);
           return value === null ? [] : { labels: { follower: peer.id }, value };
         }),
       },

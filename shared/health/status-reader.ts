@@ -1,46 +1,62 @@
 import { hasCode } from "../errors.ts";
-import type { Peers } from "../node/peers.ts";
+import type { PeerDirectory } from "../membership/discovery/peer-directory.ts";
 import type { NodeId } from "../raft/types.ts";
 import { RELEASE } from "../release.ts";
-import type { Uses } from "../replica/node-context.ts";
-import type { ClientRequests } from "../replica/writes/client-requests.ts";
+import type { RaftReader } from "../replica/core.ts";
+import { NO_CONTACT_MS } from "../replica/defaults.ts";
+import type { DiskQuota } from "../replica/disk/disk-quota.ts";
+import type { SlowDisk } from "../replica/disk/slow-disk.ts";
+import type { DurableView } from "../replica/durable-view.ts";
+import type { CatchUp } from "../replica/log/catch-up.ts";
+import type { LogClock } from "../replica/log/log-clock.ts";
+import type { LogTail } from "../replica/log/log-tail.ts";
+import type { CpuWatch } from "../replica/observe/cpu-watch.ts";
+import type { NodeReporter } from "../replica/observe/node-reporter.ts";
+import type { Clock } from "../replica/ports.ts";
+import type { Services } from "../replica/services.ts";
+import type { Applier } from "../replica/state-machine/applier.ts";
+import type { Turns } from "../replica/turns.ts";
 import type { LogEntry } from "../storage/entry.ts";
+import type { IncarnationHistory } from "../storage/incarnation-history.ts";
+import type { LogStore } from "../storage/log-store.ts";
+import type { NodeConditions } from "./conditions.ts";
 import { CHECKS } from "./conditions.ts";
+import type { ClusterSpace } from "./disk/cluster-space.ts";
 import { diskStatusOf, spaceOf } from "./disk/disk-status.ts";
 import { logText } from "./log/log-text.ts";
 import type { Observation, SeenEvents } from "./observation.ts";
+import type { PeerWatch } from "./peers/peer-watch.ts";
 import type { Health, LazyStatus, LogLine, PeerStatus, Summarize } from "./status.ts";
 
-type StatusContext = Uses<
-  | "applier"
-  | "catchUp"
-  | "clock"
-  | "clockWarning"
-  | "diskQuota"
-  | "fail"
-  | "id"
-  | "incarnations"
-  | "knownLagOf"
-  | "log"
-  | "maxElectionTimeoutMs"
-  | "raft"
-  | "reporter"
-  | "cpuWatch"
-  | "slowDisk"
-  | "tail"
-  | "view"
->;
+interface StatusParts {
+  readonly applier: Applier;
+  readonly catchUp: CatchUp;
+  readonly clock: Clock;
+  readonly clusterSpace: ClusterSpace;
+  readonly conditions: NodeConditions;
+  readonly cpuWatch: CpuWatch;
+  readonly directory: PeerDirectory;
+  readonly diskQuota: DiskQuota;
+  readonly durable: DurableView;
+  readonly id: NodeId;
+  readonly incarnations: IncarnationHistory;
+  readonly log: LogStore;
+  readonly logClock: LogClock;
+  readonly raft: RaftReader;
+  readonly reporter: NodeReporter;
+  readonly services: Services;
+  readonly slowDisk: SlowDisk;
+  readonly tail: LogTail;
+  readonly turns: Turns;
+  readonly watch: PeerWatch;
+}
 
 /** Builds a running node's status and health. */
 export class StatusReader {
-  readonly #context: StatusContext;
-  readonly #peers: Peers;
-  readonly #clients: ClientRequests;
+  readonly #parts: StatusParts;
 
-  constructor(context: StatusContext, peers: Peers, clients: ClientRequests) {
-    this.#context = context;
-    this.#peers = peers;
-    this.#clients = clients;
+  constructor(parts: StatusParts) {
+    this.#parts = parts;
   }
 
   /** Returns the node's status. Its `log` is read from disk lazily. */
@@ -48,15 +64,17 @@ export class StatusReader {
     try {
       return this.#status(logLimit, summarize);
     } catch (error) {
-      this.#context.fail(error);
+      this.#parts.turns.fail(error);
       throw error;
     }
   }
 
   #status(logLimit: number, summarize: Summarize | undefined): LazyStatus {
-    const { id, log, raft, applier, tail, view, catchUp } = this.#context;
-    const space = spaceOf(this.#context);
-    const { directory, health, commits } = this.#peers;
+    const { id, log, raft, applier, tail, catchUp } = this.#parts;
+    const { view } = this.#parts.durable;
+    const space = spaceOf(this.#parts);
+    const { directory } = this.#parts;
+    const { health, commits } = this.#parts.watch;
     // Take the lower index, because `view` may not reflect a log truncation that is still being written.
     const durableIndex = Math.min(view.durableIndex, raft.durableIndex);
     // Entries that a crash would lose are not shown, unless a majority holds them.
@@ -86,30 +104,31 @@ export class StatusReader {
         ...(view.configuration?.learners?.some((learner) => learner.id === id) && { learner: true }),
         ...(view.leader !== null && catchUp.lacksEntries && { lacksEntries: true }),
         writeProblem: commits.writeProblem(),
-        ...(space !== null && { disk: diskStatusOf(space, this.#context, this.#peers) }),
+        ...(space !== null && { disk: diskStatusOf(space, this.#parts) }),
         peers: directory.known
           .peers()
-          .map((peer) => peerStatus(peer, this.#context, health.problemAt(peer.address))),
-        problem: this.#clients.conditions.firstOf(CHECKS.status)?.text ?? null,
+          .map((peer) => peerStatus(peer, this.#parts, health.problemAt(peer.address))),
+        problem: this.#parts.conditions.firstOf(CHECKS.status)?.text ?? null,
       },
     };
   }
 
   *#linesOf(entries: Iterable<LogEntry>, summarize: Summarize | undefined): Generator<LogLine, void> {
-    const { reporter } = this.#context;
+    const { reporter } = this.#parts;
     try {
       for (const entry of entries) {
         const { term, data } = entry;
         yield { term, cmd: summarize?.(data.schema, data.bytes) ?? reporter.describe(entry) };
       }
     } catch (error) {
-      if (!hasCode(error, "log-changed")) this.#context.fail(error);
+      if (!hasCode(error, "log-changed")) this.#parts.turns.fail(error);
       throw error;
     }
   }
 
   observe(seen: SeenEvents): Omit<Observation, "isCutOff"> {
-    const { id, clock, raft, incarnations, log, reporter, view } = this.#context;
+    const { id, clock, raft, incarnations, log, reporter } = this.#parts;
+    const { view } = this.#parts.durable;
     const contactAt = raft.contactAt();
     // Observers recognize a restart, after which events are numbered from 1 again, by a new `run`. A hibernating node keeps
     // its incarnation id across restarts, so append its boot number.
@@ -118,13 +137,13 @@ export class StatusReader {
       run,
       time: clock.wallTime(),
       heardMs: contactAt === null ? null : Math.max(0, Math.round(clock.now() - contactAt)),
-      electionTimeoutMs: this.#context.maxElectionTimeoutMs,
+      electionTimeoutMs: this.#parts.raft.maxElectionTimeoutMs(),
       votes: reporter.recent.voters,
       learners: view.configuration?.learners?.map((learner) => learner.id) ?? [],
       syncMs: reporter.syncTimes.summary(),
       elections: reporter.counters.elections,
       starts: log.boot,
-      waiting: this.#clients.waiting,
+      waiting: this.#parts.services.waiting,
       events: reporter.recent
         .after(seen.run === run ? seen.number : 0, clock)
         .map((event) => ({ ...event, text: logText(id, event) })),
@@ -133,7 +152,7 @@ export class StatusReader {
 
   health(): Health {
     const health = this.#ownHealth();
-    const { applier, slowDisk, cpuWatch } = this.#context;
+    const { applier, slowDisk, cpuWatch } = this.#parts;
     const shortages = [slowDisk.problem, cpuWatch.problem];
     if (!health.healthy)
       return { ...health, reason: [health.reason, ...shortages].filter(Boolean).join("; ") };
@@ -142,16 +161,17 @@ export class StatusReader {
   }
 
   #peerWarning(): string | undefined {
-    return this.#peers.absentMembers() ?? this.#clients.conditions.firstOf(CHECKS.healthWarning)?.text;
+    return this.#parts.watch.absentMembers() ?? this.#parts.conditions.firstOf(CHECKS.healthWarning)?.text;
   }
 
   #ownHealth(): Health {
-    const { raft, view, diskQuota } = this.#context;
-    const { conditions } = this.#clients;
+    const { raft, diskQuota } = this.#parts;
+    const { view } = this.#parts.durable;
+    const { conditions } = this.#parts;
     const fault = conditions.firstOf(CHECKS.health);
     if (fault !== null) return { healthy: false, reason: fault.text };
     const disk = diskQuota.isFull ? ({ diskFull: true } as const) : {};
-    const { clockWarning } = this.#context;
+    const { warning: clockWarning } = this.#parts.logClock;
     if (view.quiet && !raft.hasGivenUp)
       return { healthy: true, quiet: true, ...disk, ...(clockWarning !== null && { warning: clockWarning }) };
     const symptom = conditions.firstOf(CHECKS.awakeHealth);
@@ -161,15 +181,28 @@ export class StatusReader {
       const because = cause === null || cause.name === symptom.name ? "" : ` (${cause.text})`;
       return { healthy: false, reason: symptom.text + because };
     }
-    const { commits } = this.#peers;
+    const { commits } = this.#parts.watch;
     const warning = commits.writeProblem() ?? commits.callProblem() ?? clockWarning;
     return { healthy: true, ...disk, ...(warning !== null && { warning }) };
   }
 
+  /** See `NodeApi.leaderContactMs`. */
+  leaderContactMs(): number | null {
+    const { raft, clock, catchUp } = this.#parts;
+    if (raft.leader === null) return null;
+    const heardAt = raft.contactAt();
+    if (heardAt === null) return 0;
+    // A leader that is short of CPU time waits longer for its majority, which may have replaced it meanwhile.
+    const mayBeDeposed = !raft.quiet && clock.now() - heardAt > raft.settings.electionTimeoutMaxMs;
+    if (raft.role === "Leader" && !mayBeDeposed) return 0;
+    return Math.min(NO_CONTACT_MS, Math.round(Math.max(0, clock.now() - heardAt, catchUp.behindMs)));
+  }
+
   /** Returns the leader's URL and the URLs of all members. */
   addresses(): { readonly leader: string | null; readonly peers: readonly string[] } {
-    const { id, view } = this.#context;
-    const { directory } = this.#peers;
+    const { id } = this.#parts;
+    const { view } = this.#parts.durable;
+    const { directory } = this.#parts;
     const { leader } = view;
     const self = directory.advertisedAddress;
     return {
@@ -179,21 +212,21 @@ export class StatusReader {
   }
 
   memberUrls(): readonly string[] {
-    return [...this.addresses().peers, ...this.#peers.directory.known.moved.announced];
+    return [...this.addresses().peers, ...this.#parts.directory.known.moved.announced];
   }
 }
 
 function peerStatus(
   peer: { readonly id: NodeId | null; readonly address: string },
-  context: StatusContext,
+  parts: StatusParts,
   problem: string | null,
 ): PeerStatus {
-  const known = context.view.peers.find(({ id }) => id === peer.id);
+  const known = parts.durable.view.peers.find(({ id }) => id === peer.id);
   return {
     id: peer.id,
     address: peer.address,
     matchIndex: known?.matchIndex ?? null,
-    lag: context.knownLagOf(known),
+    lag: parts.durable.knownLagOf(known),
     contactMs: known?.contactMs ?? null,
     ...(problem !== null && { problem }),
   };

@@ -1,19 +1,32 @@
-import type { Uses } from "../replica/node-context.ts";
+import type { RaftReader } from "../replica/core.ts";
+import type { SlowDisk } from "../replica/disk/slow-disk.ts";
+import type { Load } from "../replica/observe/load.ts";
+import type { ReplicaOptions } from "../replica/options.ts";
+import type { Clock } from "../replica/ports.ts";
+import type { Applier } from "../replica/state-machine/applier.ts";
 import type { WaitState } from "./status.ts";
 
-type WaitContext = Uses<"applier" | "applyMs" | "clock" | "options" | "raft" | "slowDisk">;
+interface WaitParts {
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly load: Load;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+  readonly slowDisk: SlowDisk;
+}
 
 /** A follower has lost its leader long before its election timeout says so. */
 const MISSED_HEARTBEATS = 3;
 
 /** See `WaitState`. `hasRequests`: a command, read or renewal waits for its answer. */
-export function waitStateOf(context: WaitContext, hasRequests: boolean): WaitState {
-  const { applyMs, clock } = context;
-  return { waitsFor: waitsFor(context, hasRequests), applyMs, diskWaitMs: clock.diskWaitMs?.() ?? 0 };
+export function waitStateOf(parts: WaitParts, hasRequests: boolean): WaitState {
+  const { clock } = parts;
+  const { applyMs } = parts.load;
+  return { waitsFor: waitsFor(parts, hasRequests), applyMs, diskWaitMs: clock.diskWaitMs?.() ?? 0 };
 }
 
 function waitsFor(
-  { applier, clock, options, raft, slowDisk }: WaitContext,
+  { applier, clock, options, raft, slowDisk }: WaitParts,
   hasRequests: boolean,
 ): WaitState["waitsFor"] {
   const { heartbeatMs } = options.timings;

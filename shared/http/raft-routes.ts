@@ -1,4 +1,4 @@
-import type { SingleMessageType } from "../peers/single-message.ts";
+import type { SingleMessageType } from "../membership/single-message.ts";
 import type { ExchangeReply } from "../peers/wire/exchange.ts";
 import { decodeUtf8 } from "../util/decode-text.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "./context.ts";

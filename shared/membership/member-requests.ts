@@ -1,19 +1,35 @@
 import type { ErrorCode } from "../error-codes.ts";
 import { RaftLiteError } from "../errors.ts";
-import type { NodeConditions } from "../health/conditions.ts";
-import type { Peers } from "../node/peers.ts";
 import { nodeIdProblem } from "../protocol/ids.ts";
 import { findNode, nodesOf } from "../raft/configuration.ts";
 import { findMember } from "../raft/quorum.ts";
 import type { ChangeRefusal, NodeId } from "../raft/types.ts";
-import type { MemberStatus, MembersRequest, MembersResponse } from "../replica/messages.ts";
-import type { Uses } from "../replica/node-context.ts";
+import type { CoreRequests, RaftReader } from "../replica/core.ts";
+import type { DurableView } from "../replica/durable-view.ts";
+import type { MemberStatus, MembersRequest } from "../replica/messages.ts";
+import type { Availability, Outbox } from "../replica/neighbors.ts";
+import type { Clock } from "../replica/ports.ts";
 import { noLeaderError } from "../replica/refusals.ts";
+import type { EventHandlers, Service } from "../replica/services.ts";
+import type { Turns } from "../replica/turns.ts";
+import type { PeerRecords } from "../storage/peer-records.ts";
+import type { PeerDirectory } from "./discovery/peer-directory.ts";
 import type { TransferRefusal } from "./requested-transfer.ts";
 import { RequestedTransfer } from "./requested-transfer.ts";
 
-type MembersContext = Uses<"rpcBase" | "clock" | "id" | "knownLagOf" | "raft" | "schedule" | "wake">;
-type MembersPeers = Pick<Peers, "directory" | "rollbackDetector" | "rpc">;
+interface MembersParts {
+  readonly availability: Availability;
+  readonly clock: Clock;
+  readonly core: CoreRequests;
+  readonly directory: PeerDirectory;
+  readonly durable: DurableView;
+  readonly id: NodeId;
+  readonly outbox: Outbox;
+  readonly peerRecords: PeerRecords;
+  readonly raft: RaftReader;
+  readonly rpcBase: number;
+  readonly turns: Turns;
+}
 
 /**
  * How often a membership request is resent to the leader. Retries are needed because the leader may have changed, or may be
@@ -63,27 +79,32 @@ interface MembersAnswer {
  * request does not remove a later member with the same node id. A transfer names the leader's term for the same reason.
  * It ends when the wanted leader, or that of a later term, answers a request for the list.
  */
-export class MemberRequests {
-  readonly #context: MembersContext;
-  readonly #peers: MembersPeers;
-  readonly #conditions: NodeConditions;
+export class MemberRequests implements Service {
+  dueAt: number = Number.POSITIVE_INFINITY;
+  readonly on: EventHandlers = {
+    MembersRequest: (request, now) => this.#answer(request, now),
+    MembersResponse: (response, now) => {
+      this.#settle(response.call, response, now);
+      this.#plan();
+    },
+    reject: (errorOf) => this.#rejectAll(errorOf("unknown")),
+  };
+  readonly #parts: MembersParts;
   readonly #waiting = new Map<number, MemberRequest>();
   readonly #requestedTransfer: RequestedTransfer;
   #last: number;
 
-  constructor(context: MembersContext, peers: MembersPeers, conditions: NodeConditions) {
-    this.#context = context;
-    this.#peers = peers;
-    this.#conditions = conditions;
-    this.#requestedTransfer = new RequestedTransfer(context);
+  constructor(parts: MembersParts) {
+    this.#parts = parts;
+    this.#requestedTransfer = new RequestedTransfer(parts);
     // Start the request ids in a new range at each start of the node, so that a late response from before a restart matches
     // no new request.
-    this.#last = context.rpcBase * RPCS_PER_START;
+    this.#last = parts.rpcBase * RPCS_PER_START;
   }
 
   /** Resolves with all members, after completing `change`. */
   ask(change: MemberChange | null, timeoutMs: number): Promise<readonly MemberStatus[]> {
-    const now = this.#context.clock.now();
+    const now = this.#parts.clock.now();
     const refusableAt = now + Math.min(UNREACHABLE_AFTER_MS, timeoutMs / 2);
     const remove = typeof change === "string" ? change : null;
     const transfer =
@@ -91,24 +112,24 @@ export class MemberRequests {
     // A peer would drop a message with such an id.
     if (transfer?.to != null && nodeIdProblem(transfer.to) !== null)
       return Promise.reject(refusalText({ remove, transfer }, "unknown-member"));
-    this.#context.wake();
+    this.#parts.turns.wake();
     return new Promise((resolve, reject) => {
       const deadline = now + timeoutMs;
       this.#waiting.set(++this.#last, { remove, transfer, deadline, resolve, reject, askAt: now });
-      this.#context.schedule();
+      this.#plan();
+      this.#parts.turns.schedule();
     });
   }
 
-  /** The earliest timeout or retry. */
-  get deadline(): number {
-    let deadline = Number.POSITIVE_INFINITY;
-    for (const one of this.#waiting.values()) deadline = Math.min(deadline, one.deadline, one.askAt);
-    return deadline;
+  #plan(): void {
+    this.dueAt = Number.POSITIVE_INFINITY;
+    for (const { deadline, askAt } of this.#waiting.values())
+      this.dueAt = Math.min(this.dueAt, deadline, askAt);
   }
 
   /** Sends the due requests to the leader, or answers them if this node leads. */
-  poll(now: number): void {
-    const { raft, id } = this.#context;
+  run(now: number): void {
+    const { raft, id } = this.#parts;
     for (const [rpcId, waiting] of this.#waiting) {
       const { deadline, askAt } = waiting;
       if (deadline <= now) {
@@ -122,26 +143,23 @@ export class MemberRequests {
       const question = questionOf(waiting, leader, raft.term);
       if (raft.role === "Leader") this.#settle(rpcId, this.#decide(question, now), now);
       else
-        this.#peers.rpc.post(
+        this.#parts.outbox.post(
           { type: "MembersRequest", from: id, to: leader, call: rpcId, ...question },
           false,
         );
     }
+    this.#plan();
   }
 
   /** Handles a peer's request. */
-  answer(request: MembersRequest, now: number): void {
-    const { raft, id } = this.#context;
+  #answer(request: MembersRequest, now: number): void {
+    const { raft, id } = this.#parts;
     if (raft.role !== "Leader") return;
     const { from: to, call: rpcId } = request;
-    this.#peers.rpc.post(
+    this.#parts.outbox.post(
       { type: "MembersResponse", from: id, to, call: rpcId, ...this.#decide(request, now) },
       false,
     );
-  }
-
-  take(response: MembersResponse, now: number): void {
-    this.#settle(response.call, response, now);
   }
 
   #settle(rpcId: number, answer: MembersAnswer, now: number): void {
@@ -161,14 +179,18 @@ export class MemberRequests {
     } else {
       const outcome = remove === null ? "none" : "unknown";
       reject(
-        noLeaderError("timed out waiting for a leader to respond", outcome, this.#conditions.whyNoLeader()),
+        noLeaderError(
+          "timed out waiting for a leader to respond",
+          outcome,
+          this.#parts.availability.whyNoLeader(),
+        ),
       );
     }
     this.#waiting.delete(rpcId);
   }
 
   #decide({ remove, storeId, transferTerm, transferTo }: Question, now: number): MembersAnswer {
-    const { raft } = this.#context;
+    const { raft } = this.#parts;
     const { configuration } = raft;
     if (configuration === null) return { problem: null };
     if (transferTerm !== undefined)
@@ -182,7 +204,7 @@ export class MemberRequests {
       // removal has succeeded, because a replacement is added only after the removal is committed.
       if (member && member.storeId !== (storeId ?? member.storeId))
         return { members: this.#list(), problem: null };
-      const result = raft.step({ type: "remove", id: remove }, now);
+      const result = this.#parts.core.removeMember(remove, now);
       const reason = result.accepted ? null : result.reason;
       if (reason === "last-voter" || reason === "no-majority") return { problem: reason };
       // The removal is complete when its entry is committed.
@@ -194,8 +216,8 @@ export class MemberRequests {
   }
 
   #list(): MemberStatus[] {
-    const { raft, id: self } = this.#context;
-    const { directory } = this.#peers;
+    const { raft, id: self } = this.#parts;
+    const { directory } = this.#parts;
     const configuration = raft.configuration!;
     const { peers } = raft.view();
     return nodesOf(configuration).map(({ id }) => {
@@ -206,23 +228,24 @@ export class MemberRequests {
         role: findMember(configuration, id) === undefined ? "learner" : "voter",
         state: id === raft.leader ? "Leader" : "Follower",
         address: (isSelf ? directory.memberAddress : directory.known.addressOf(id)) ?? "",
-        lag: isSelf ? 0 : this.#context.knownLagOf(known),
+        lag: isSelf ? 0 : this.#parts.durable.knownLagOf(known),
         contactMs: isSelf ? 0 : wholeMs(known?.contactMs),
         version: directory.versions.releaseOf(id),
       };
     });
   }
 
-  rejectAll(error: RaftLiteError): void {
-    const { id } = this.#context;
+  #rejectAll(error: RaftLiteError): void {
+    const { id } = this.#parts;
     for (const { remove, resolve, reject } of this.#waiting.values()) {
       // A request to remove this node itself gets no regular response, because the leader rejects all RPCs from a removed
       // node. Such a rejection proves that the removal is committed, so report success.
-      if (remove === id && this.#peers.rollbackDetector.isRemoved)
+      if (remove === id && this.#parts.peerRecords.isRemoved)
         resolve(this.#list().filter((one) => one.id !== id));
       else reject(error);
     }
     this.#waiting.clear();
+    this.#plan();
   }
 }
 

@@ -1,8 +1,4 @@
-import { RaftLiteError } from "../errors.ts";
-import type { NodeConditions } from "../health/conditions.ts";
-import type { NodeApi } from "../node/api.ts";
-import type { Peers } from "../node/peers.ts";
-import type { CommandRunner } from "../programs/objects/command-runner.ts";
+import type { RaftLiteError } from "../errors.ts";
 import {
   AUTOMATIC_CLUSTER_VERSION,
   CLUSTER_VERSION_WITH_CHANGES,
@@ -11,8 +7,16 @@ import {
   FIRST_CLUSTER_VERSION,
 } from "../raft/cluster-version.ts";
 import type { NodeId } from "../raft/types.ts";
+import type { RaftReader } from "../replica/core.ts";
+import type { DurableView } from "../replica/durable-view.ts";
+import type { Lifecycle } from "../replica/hibernation.ts";
+import type { CatchUp } from "../replica/log/catch-up.ts";
 import type { Requirement } from "../replica/messages.ts";
-import type { Uses } from "../replica/node-context.ts";
+import type { Availability, Outbox, PeerFacts, VersionHold } from "../replica/neighbors.ts";
+import type { ReplicaOptions } from "../replica/options.ts";
+import type { Policy } from "../replica/policy.ts";
+import type { Clock } from "../replica/ports.ts";
+import type { Reads } from "../replica/reads/reads.ts";
 import {
   clusterVersionTimeoutError,
   clusterVersionUnknownError,
@@ -20,27 +24,33 @@ import {
   noLeaderError,
   olderMembersError,
 } from "../replica/refusals.ts";
-import type { CommandOutcome, RequestOptions, WaitEnd } from "../replica/requests.ts";
-import { bugReason, bugText } from "../replica/state-machine/bug-text.ts";
+import type { RequestOptions, WaitEnd } from "../replica/requests.ts";
+import type { EventHandlers, Service } from "../replica/services.ts";
+import type { Applier } from "../replica/state-machine/applier.ts";
 import type { Command } from "../replica/state-machine/command.ts";
 import { newerVersion } from "../replica/state-machine/common-version.ts";
+import type { MachineKind } from "../replica/state-machine/kind.ts";
+import type { Turns } from "../replica/turns.ts";
+import type { PeerDirectory } from "./discovery/peer-directory.ts";
 
-type VersionGateContext = Uses<
-  | "applier"
-  | "catchUp"
-  | "clock"
-  | "enqueue"
-  | "id"
-  | "kind"
-  | "lifecycle"
-  | "options"
-  | "raft"
-  | "reporter"
-  | "schedule"
-  | "view"
-  | "wake"
->;
-type VersionGatePeers = Pick<Peers, "canReach" | "directory" | "rpc">;
+interface VersionGateParts {
+  readonly applier: Applier;
+  readonly availability: Availability;
+  readonly catchUp: CatchUp;
+  readonly clock: Clock;
+  readonly directory: PeerDirectory;
+  readonly durable: DurableView;
+  readonly id: NodeId;
+  readonly kind: MachineKind;
+  readonly lifecycle: Lifecycle;
+  readonly options: ReplicaOptions;
+  readonly outbox: Outbox;
+  readonly peerFacts: PeerFacts;
+  readonly policy: Policy;
+  readonly raft: RaftReader;
+  readonly reads: Reads;
+  readonly turns: Turns;
+}
 
 /** How long a command waits for the leader to find that all members support it. */
 const TIMEOUT_MS = 1000;
@@ -51,12 +61,6 @@ const TIMEOUT_MS = 1000;
 const MIN_WAIT_MS = 400;
 /** How soon a held command notices that a leader has appeared. */
 const LEADER_POLL_MS = 100;
-
-type Requests = Pick<NodeApi, "wait" | "read"> & {
-  accept(command: Command, options: RequestOptions): Promise<CommandOutcome>;
-  readonly conditions: NodeConditions;
-  readonly undecidedCommands: { readonly isEmpty: boolean };
-};
 
 /** A held command's request to one leader, or its wait for a leader. */
 interface Inquiry {
@@ -71,32 +75,29 @@ interface Inquiry {
  * leader to raise it. The commands wait briefly before they are rejected, because a new leader learns the members' versions
  * within moments.
  */
-export class VersionGate {
-  readonly #context: VersionGateContext;
-  readonly #requests: Requests;
-  readonly #peers: VersionGatePeers;
+export class VersionGate implements VersionHold, Service {
+  pollAt: number = Number.POSITIVE_INFINITY;
+  readonly on: EventHandlers = { configuration: () => this.#wakeAll(), versionRaised: () => this.#wakeAll() };
+  readonly #parts: VersionGateParts;
   readonly #knownClusterVersion: number;
   /** Maps each held command's wake-up function to the cluster version that the command needs. */
   readonly #waiting = new Map<() => void, number | undefined>();
 
-  constructor(context: VersionGateContext, requests: Requests, peers: VersionGatePeers) {
-    this.#context = context;
-    this.#requests = requests;
-    this.#peers = peers;
-    this.#knownClusterVersion = context.kind.knownClusterVersion;
+  constructor(parts: VersionGateParts) {
+    this.#parts = parts;
+    this.#knownClusterVersion = parts.kind.knownClusterVersion;
   }
 
-  /** Whether the command must wait for a higher cluster version or state machine version. */
-  #has(command: Command, request: RequestOptions): boolean {
-    return this.requirementOf(command, request) !== null;
+  mustWait(command: Command, request: RequestOptions): boolean {
+    return this.#requirementOf(command, request) !== null;
   }
 
   /**
    * Returns the cluster or state machine version that the command needs and the cluster lacks, or null. Only applied values
    * count: a new leader could replace an uncommitted entry that raises them, and would then misread the command.
    */
-  requirementOf(command: Command, { call }: RequestOptions): Requirement | null {
-    const { options, applier, kind } = this.#context;
+  #requirementOf(command: Command, { call }: RequestOptions): Requirement | null {
+    const { options, applier, kind } = this.#parts;
     const { stateMachine } = options;
     const applied = applier.clusterVersion;
     const mayRise =
@@ -111,7 +112,8 @@ export class VersionGate {
       ofCommand ?? FIRST_CLUSTER_VERSION,
       call === undefined ? FIRST_CLUSTER_VERSION : CLUSTER_VERSION_WITH_GROUPS,
     );
-    const version = kind.type === "object" ? null : newerVersion(stateMachine, command, applier.version);
+    // Only the leader runs the handlers of a state machine that has `costs`, so the others need not know the command.
+    const version = kind.costs !== undefined ? null : newerVersion(stateMachine, command, applier.version);
     if (clusterVersion <= applied && version === null) return null;
     return {
       ...(clusterVersion > applied && { level: clusterVersion }),
@@ -124,71 +126,40 @@ export class VersionGate {
    * list that have never appeared, because their release is unknown. This request ends that delay.
    */
   #ask(leader: NodeId, requirement: Requirement): void {
-    const { id } = this.#context;
+    const { id } = this.#parts;
     const request = { type: "LevelRequest", from: id, to: leader, ...requirement } as const;
-    if (leader === id) this.#context.enqueue(request);
-    else this.#peers.rpc.post(request, false);
-    this.#context.schedule();
+    if (leader === id) this.#parts.turns.enqueue(request);
+    else this.#parts.outbox.post(request, false);
+    this.#parts.turns.schedule();
   }
 
-  async execute(command: Command, options: RequestOptions): Promise<CommandOutcome> {
-    const { clock, applier, kind, raft } = this.#context;
-    const { versions } = this.#peers.directory;
+  async hold(command: Command, options: RequestOptions): Promise<number> {
+    const { clock, applier, policy, raft, reads } = this.#parts;
+    const { versions } = this.#parts.directory;
     const deadline = clock.now() + options.timeoutMs;
-    const clusterVersion = this.requirementOf(command, options)?.level ?? FIRST_CLUSTER_VERSION;
+    const clusterVersion = this.#requirementOf(command, options)?.level ?? FIRST_CLUSTER_VERSION;
     if (clusterVersion === CLUSTER_VERSION_WITH_EXPIRY && this.#knownClusterVersion < clusterVersion)
       throw noExpiryError();
     if (raft.quiet && clusterVersion > AUTOMATIC_CLUSTER_VERSION) versions.forgetWithout(clusterVersion);
-    if (kind.type === "object" && this.#mayConvert(kind, command, options)) {
-      await this.#requests.read(options);
+    const check = policy.checkBefore?.(clusterVersion);
+    if (check) {
+      await reads.read(options);
       const isRepeat =
         options.call !== undefined && applier.dedup.calls.indexOf(options.call.id) !== undefined;
-      if (isRepeat || !this.#has(command, options))
-        return await this.#release(command, options, Math.max(1, deadline - clock.now()));
-      this.#checkConversion(kind);
+      if (isRepeat || !this.mustWait(command, options)) return Math.max(1, deadline - clock.now());
+      check();
     }
-    return await this.#hold(command, options, deadline);
-  }
-
-  /**
-   * Whether the command would raise the cluster version to `CLUSTER_VERSION_WITH_CHANGES` while an earlier program's state
-   * may still have to be converted to a `defineObject` object.
-   */
-  #mayConvert(runner: CommandRunner, command: Command, request: RequestOptions): boolean {
-    if ((this.#context.raft.configuration?.level ?? 0) >= CLUSTER_VERSION_WITH_CHANGES) return false;
-    if (this.requirementOf(command, request)?.level !== CLUSTER_VERSION_WITH_CHANGES) return false;
-    return runner.hasLegacy() || !this.#requests.undecidedCommands.isEmpty;
-  }
-
-  /**
-   * Dry-runs the conversion of the earlier program's state to a `defineObject` object, and throws if it fails. A failure
-   * must show before the cluster version rises to `CLUSTER_VERSION_WITH_CHANGES`: the earlier program cannot run at that
-   * version, so the deployment could no longer be rolled back.
-   */
-  #checkConversion(runner: CommandRunner): void {
-    try {
-      runner.checkConversion();
-    } catch (error) {
-      if (runner.problem !== null) throw error;
-      this.#context.reporter.report({
-        type: "program-failed",
-        what: "The conversion",
-        error: bugText(error),
-      });
-      throw new RaftLiteError("command-failed", bugReason(error), {
-        details: { outcome: "none", applied: true },
-      });
-    }
+    return await this.#awaitRaise(command, options, deadline);
   }
 
   /** Asks the leader for the version that the command needs, until the cluster has it or there is no reason to wait. */
-  async #hold(command: Command, options: RequestOptions, deadline: number): Promise<CommandOutcome> {
-    const { clock } = this.#context;
+  async #awaitRaise(command: Command, options: RequestOptions, deadline: number): Promise<number> {
+    const { clock } = this.#parts;
     let inquiry: Inquiry | undefined;
     for (;;) {
-      this.#context.wake();
-      const { leader } = this.#context.view;
-      const requirement = this.requirementOf(command, options);
+      this.#parts.turns.wake();
+      const { leader } = this.#parts.durable.view;
+      const requirement = this.#requirementOf(command, options);
       const clusterVersion = requirement?.level;
       if (leader !== null && requirement !== null) this.#ask(leader, requirement);
       if (this.#isInVain(clusterVersion)) throw this.#refusal(clusterVersion);
@@ -196,48 +167,44 @@ export class VersionGate {
 
       const end = await this.#waitForChange(clusterVersion, inquiry, deadline);
       const timeoutMs = deadline - clock.now();
-      if (!this.#has(command, options) && timeoutMs > 0)
-        return await this.#release(command, options, timeoutMs);
+      if (!this.mustWait(command, options) && timeoutMs > 0) return timeoutMs;
       if (end !== "timeout" || (timeoutMs > 0 && this.#mayStillRise(inquiry))) continue;
 
       // Blame older members only if this node's view is known to be current. Otherwise report a timeout.
-      if (leader === null || !this.#has(command, options) || this.#isLagging)
+      if (leader === null || !this.mustWait(command, options) || this.#isLagging)
         throw this.#timeoutError(leader);
       if (clusterVersion === CLUSTER_VERSION_WITH_EXPIRY && this.#isTooSoonToRefuse(leader, inquiry.since))
         throw clusterVersionTimeoutError(leader);
       if (!(await (inquiry.isCurrent ?? this.#confirmCurrent(leader, deadline))))
         throw this.#timeoutError(leader);
-      if (this.#has(command, options)) throw this.#refusal(clusterVersion);
-      return await this.#release(command, options, Math.max(1, deadline - clock.now()));
+      if (this.mustWait(command, options)) throw this.#refusal(clusterVersion);
+      return Math.max(1, deadline - clock.now());
     }
-  }
-
-  #release(command: Command, options: RequestOptions, timeoutMs: number): Promise<CommandOutcome> {
-    return this.#requests.accept(command, { ...options, timeoutMs });
   }
 
   #waitForChange(clusterVersion: number | undefined, inquiry: Inquiry, deadline: number): Promise<WaitEnd> {
     const { leader } = inquiry;
-    const leftMs = deadline - this.#context.clock.now();
+    const leftMs = deadline - this.#parts.clock.now();
     // The wait may leave too little time for the read, so they run side by side.
     if (leader !== null && leftMs < 2 * TIMEOUT_MS)
       inquiry.isCurrent ??= this.#confirmCurrent(leader, deadline);
     const waitMs = Math.min(leftMs, leader === null ? LEADER_POLL_MS : TIMEOUT_MS);
-    return this.#requests.wait((wake) => this.#subscribe(wake, clusterVersion), { waitMs });
+    return this.#parts.reads.wait((wake) => this.#subscribe(wake, clusterVersion), { waitMs });
   }
 
   /** Whether a higher version is in this node's log and about to be applied, or may be in entries that it has yet to receive. */
   get #isLagging(): boolean {
-    const { applier, catchUp } = this.#context;
+    const { applier, catchUp } = this.#parts;
     return (
-      this.#peers.directory.versions.isAbove(applier.clusterVersion, applier.version) ||
+      this.#parts.directory.versions.isAbove(applier.clusterVersion, applier.version) ||
       catchUp.problem !== null
     );
   }
 
   /** Whether another wait is worthwhile: this node lags, the leader has not been asked, or it still waits for a member. */
   #mayStillRise({ leader, since }: Inquiry): boolean {
-    const { clock, lifecycle, raft, view } = this.#context;
+    const { clock, lifecycle, raft } = this.#parts;
+    const { view } = this.#parts.durable;
     if (this.#isLagging || leader === null || leader !== view.leader) return true;
     return (
       lifecycle.waitsBrieflyForMembers && clock.now() < since + raft.electionTimeoutMs() + TIMEOUT_MS / 2
@@ -245,11 +212,11 @@ export class VersionGate {
   }
 
   #timeoutError(leader: NodeId | null): RaftLiteError {
-    const { conditions } = this.#requests;
+    const { availability } = this.#parts;
     if (leader !== null)
-      return clusterVersionUnknownError(leader, this.#context.catchUp.problem ?? conditions.whyNoAnswer());
+      return clusterVersionUnknownError(leader, this.#parts.catchUp.problem ?? availability.whyNoAnswer());
     const message = "timed out waiting for a leader; the command was not carried out";
-    return noLeaderError(message, "none", conditions.whyNoLeader());
+    return noLeaderError(message, "none", availability.whyNoLeader());
   }
 
   /**
@@ -257,19 +224,18 @@ export class VersionGate {
    * cut off, or lags by less than an election timeout, so it waits for a linearizable read. Never rejects.
    */
   async #confirmCurrent(leader: NodeId, deadline: number): Promise<boolean> {
-    const { id, clock } = this.#context;
+    const { id, clock } = this.#parts;
     if (leader === id) return true;
-    return await this.#requests.read({ timeoutMs: deadline - clock.now(), forward: true }).then(
-      () => true,
-      () => false,
-    );
+    return await this.#parts.reads.confirmLeader(deadline - clock.now());
   }
 
   /** `clusterVersion` is undefined if the command needs only a higher state machine version. */
   #refusal(clusterVersion: number | undefined): RaftLiteError {
-    const { versions } = this.#peers.directory;
+    const { versions } = this.#parts.directory;
     return olderMembersError(
-      clusterVersion === undefined ? null : versions.whyBelow(clusterVersion, this.#context.view.leader),
+      clusterVersion === undefined
+        ? null
+        : versions.whyBelow(clusterVersion, this.#parts.durable.view.leader),
     );
   }
 
@@ -278,8 +244,8 @@ export class VersionGate {
    * without them.
    */
   #membersWithout(clusterVersion: number): NodeId[] {
-    const older = this.#peers.directory.versions.membersWithout(clusterVersion);
-    return older.length > 0 && this.#context.catchUp.lacksEntries ? [] : older;
+    const older = this.#parts.directory.versions.membersWithout(clusterVersion);
+    return older.length > 0 && this.#parts.catchUp.lacksEntries ? [] : older;
   }
 
   /**
@@ -287,8 +253,8 @@ export class VersionGate {
    * prevents it. Only the leader hears from all members, so only there is an unknown member such a sign.
    */
   #isTooSoonToRefuse(leader: NodeId, askedAt: number): boolean {
-    const { id, clock } = this.#context;
-    const { versions } = this.#peers.directory;
+    const { id, clock } = this.#parts;
+    const { versions } = this.#parts.directory;
     if (clock.now() >= askedAt + MIN_WAIT_MS) return false;
     return leader === id
       ? versions.allSupport(CLUSTER_VERSION_WITH_EXPIRY)
@@ -297,6 +263,7 @@ export class VersionGate {
 
   #subscribe(wake: () => void, clusterVersion: number | undefined): () => void {
     this.#waiting.set(wake, clusterVersion);
+    this.pollAt = Number.NEGATIVE_INFINITY;
     return () => this.#waiting.delete(wake);
   }
 
@@ -309,9 +276,10 @@ export class VersionGate {
     if (clusterVersion <= AUTOMATIC_CLUSTER_VERSION) return false;
     const older = this.#membersWithout(clusterVersion);
     if (clusterVersion === CLUSTER_VERSION_WITH_CHANGES) return older.length > 0;
-    const { id, view } = this.#context;
+    const { id } = this.#parts;
+    const { view } = this.#parts.durable;
     return older.some((member) =>
-      view.leader === id ? this.#peers.canReach(member) : member === view.leader,
+      view.leader === id ? this.#parts.peerFacts.canReach(member) : member === view.leader,
     );
   }
 
@@ -319,14 +287,15 @@ export class VersionGate {
    * Wakes the held commands that wait in vain, so that they are rejected without waiting for their timeout. A leader that has
    * just started may learn a member's cluster version only after it has held a command.
    */
-  noticeMembers(): void {
-    if (this.#waiting.size === 0 || !this.#isInVain(this.#knownClusterVersion)) return;
+  poll(): void {
+    if (this.#waiting.size === 0) this.pollAt = Number.POSITIVE_INFINITY;
+    if (!this.#isInVain(this.#knownClusterVersion)) return;
     for (const [wake, clusterVersion] of [...this.#waiting])
       if (clusterVersion === this.#knownClusterVersion) wake();
   }
 
   /** Wakes the held commands after a configuration change, which may have raised a version that they need. */
-  noticeConfiguration(): void {
+  #wakeAll(): void {
     for (const wake of [...this.#waiting.keys()]) wake();
   }
 }

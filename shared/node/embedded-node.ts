@@ -1,12 +1,12 @@
 import { RaftLiteError } from "../errors.ts";
 import type { Health, NodeStatus } from "../health/status.ts";
-import { mustStoreMigrations, storeMigrations } from "../programs/objects/store-migrations.ts";
 import { isRefusal, refusalError } from "../protocol/refusal.ts";
 import { DEFAULT_TIMEOUT_MS, MAX_TIMEOUT_MS } from "../replica/defaults.ts";
 import { commitUnknownError } from "../replica/refusals.ts";
-import type { CommandOutcome, RequestOptions } from "../replica/requests.ts";
+import type { CommandOutcome, ReadPoint, RequestOptions } from "../replica/requests.ts";
 import type { Command } from "../replica/state-machine/command.ts";
-import { expiriesOf, runnerOf } from "../replica/state-machine/kind.ts";
+import type { StepBeforeRead } from "../replica/state-machine/kind.ts";
+import { kindOf } from "../replica/state-machine/kind.ts";
 import type { StateMachine } from "../replica/state-machine/state-machine.ts";
 import { TEXT_SCHEMA } from "../storage/entry.ts";
 import type { NodeApi } from "./api.ts";
@@ -16,11 +16,8 @@ export class EmbeddedNode<Machine extends StateMachine> {
   /** This node's replica. Access it inside `read` or `readStale`; otherwise, it may be missing acknowledged commands. */
   readonly stateMachine: Machine;
   readonly #node: NodeApi;
-  /**
-   * The pending command that stores the result of a nondeterministic migration. Concurrent reads all wait for this one
-   * command, instead of each sending its own.
-   */
-  #storing: Promise<void> | null = null;
+  /** The pending `MachineKind.stepBeforeRead`. Concurrent reads all wait for this one command, instead of each sending its own. */
+  #step: Promise<void> | null = null;
 
   constructor(node: NodeApi, stateMachine: Machine) {
     this.#node = node;
@@ -65,11 +62,10 @@ export class EmbeddedNode<Machine extends StateMachine> {
     look: (stateMachine: Machine) => Value,
     options: Partial<RequestOptions> = {},
   ): Promise<Value> {
-    const { expiredUpTo } = await this.#node.read({ ...complete(options), keys: "any" });
-    if (expiredUpTo)
-      return expiriesOf(this.stateMachine)!.without(expiredUpTo, () => look(this.stateMachine));
-    if (mustStoreMigrations(this.stateMachine)) await this.#storeMigrations(options);
-    return this.#look(look);
+    const point = await this.#node.read({ ...complete(options), keys: "any" });
+    const step = kindOf(this.stateMachine).stepBeforeRead?.();
+    if (step) await this.#takeStep(step, complete(options));
+    return this.#look(look, point);
   }
 
   /**
@@ -79,28 +75,21 @@ export class EmbeddedNode<Machine extends StateMachine> {
    */
   async readStale<Value>(look: (stateMachine: Machine) => Value): Promise<Value> {
     if (this.#node.undecided()) throw commitUnknownError();
-    if (mustStoreMigrations(this.stateMachine)) return await this.read(look);
+    if (kindOf(this.stateMachine).stepBeforeRead?.()) return await this.read(look);
     return this.#look(look);
   }
 
-  #look<Value>(look: (stateMachine: Machine) => Value): Value {
-    // If the caller may keep a reference into the state, `endRead` must give the next reader fresh objects. Only a primitive
-    // result rules that out. The flag starts as true, because an error thrown by `look` may hold such a reference too.
-    let mayHoldState = true;
-    try {
-      const value = look(this.stateMachine);
-      mayHoldState = Object(value) === value;
-      return value;
-    } finally {
-      if (mayHoldState) runnerOf(this.stateMachine)?.endRead();
-    }
+  #look<Value>(look: (stateMachine: Machine) => Value, point?: ReadPoint): Value {
+    const kind = kindOf(this.stateMachine);
+    const read = () => look(this.stateMachine);
+    return kind.look === undefined ? read() : kind.look(read, point);
   }
 
-  #storeMigrations(options: Partial<RequestOptions>): Promise<void> {
-    this.#storing ??= storeMigrations(this.#node, this.stateMachine, complete(options)).finally(() => {
-      this.#storing = null;
+  #takeStep(step: StepBeforeRead, options: RequestOptions): Promise<void> {
+    this.#step ??= step(({ schema, bytes }) => this.#node.execute(schema, bytes, options)).finally(() => {
+      this.#step = null;
     });
-    return this.#storing;
+    return this.#step;
   }
 
   /** Returns a consistent view of the node with the last `logLimit` commands. Pass Infinity for all commands. */

@@ -1,24 +1,21 @@
-import type { PeerHealth, RpcFailure } from "../health/peers/peer-health.ts";
-import { errorCodeOf, failureOfError, failureOfReply } from "../health/peers/peer-health.ts";
+import type { NodeId } from "../raft/types.ts";
 import type { NodeMessage } from "../replica/messages.ts";
-import type { Uses } from "../replica/node-context.ts";
 import type { ExchangeBody, SendQueue, TransportReply } from "../replica/ports.ts";
 import { TransportError } from "../replica/ports.ts";
 import { alterationOf } from "./alteration.ts";
+import type { RpcEnd, RpcObserver } from "./collaborators.ts";
 import { hasPayload } from "./peer-link.ts";
-import type { PartContext } from "./rpc-parts.ts";
+import type { RpcFailure } from "./rpc-failure.ts";
+import { errorCodeOf, failureOfError, failureOfReply } from "./rpc-failure.ts";
+import type { SenderParts } from "./rpc-parts.ts";
 import { PartSender } from "./rpc-parts.ts";
-import type { ExchangeHead, ExchangeResponse, RequestHead } from "./wire/exchange.ts";
+import type { ExchangeHead, RequestHead } from "./wire/exchange.ts";
 import { decodeResponse, encodeExchange } from "./wire/wire.ts";
 import { KnownHeads, packExchange, unpackResponse } from "./wire/wire-packed.ts";
 
-export type RpcContext = Uses<"id"> & PartContext;
-
-/** The result of an RPC. `refusal`: the peer rejects this node. `error`: any other status except 200, from a node or a proxy. */
-export type RpcEnd =
-  | { readonly type: "exchange"; readonly response: ExchangeResponse }
-  | { readonly type: "refusal" | "error"; readonly reply: TransportReply }
-  | { readonly type: "unreadable"; readonly reply: TransportReply; readonly error: unknown };
+export interface RpcParts extends SenderParts {
+  readonly id: NodeId;
+}
 
 /** Receives the encoded request of an RPC, for a caller that may need its size later. */
 export interface SentRequest {
@@ -30,16 +27,16 @@ export interface SentRequest {
  * size, later RPCs are split into parts.
  */
 export class PeerRpcs {
-  readonly #context: RpcContext;
-  readonly #health: PeerHealth;
-  readonly #parts: PartSender;
+  readonly #parts: RpcParts;
+  readonly #observer: RpcObserver;
+  readonly #sender: PartSender;
   readonly #knownReplies = new KnownHeads();
   #closed = false;
 
-  constructor(context: RpcContext, health: PeerHealth) {
-    this.#context = context;
-    this.#health = health;
-    this.#parts = new PartSender(context);
+  constructor(parts: RpcParts, observer: RpcObserver) {
+    this.#parts = parts;
+    this.#observer = observer;
+    this.#sender = new PartSender(parts);
   }
 
   /** Sends one RPC. Rejects with a TransportError if there is no reply. The transfer time of the body is added to `timeoutMs`. */
@@ -51,23 +48,23 @@ export class PeerRpcs {
     sent?: SentRequest,
   ): Promise<RpcEnd> {
     const address = head.to;
-    const { transport } = this.#context.options.host;
+    const { transport } = this.#parts.options.host;
     const isPacked = transport.carriesBytes?.(address) || (queue && transport.pipelines?.(address, queue));
     const body = encode(head, messages, isPacked === true);
     if (sent !== undefined) sent.body = body;
     const rpc = {
       hasPayload: head.padding !== undefined || hasPayload(messages),
-      bytes: () => this.#parts.requestBytes(address, body),
+      bytes: () => this.#sender.requestBytes(address, body),
     };
     const fail = async (failure: RpcFailure, mayBeSize: boolean) => {
       if (this.#closed) return;
-      if (mayBeSize && typeof body === "string" && (await this.#parts.shrink(head, rpc.bytes(), timeoutMs)))
+      if (mayBeSize && typeof body === "string" && (await this.#sender.shrink(head, rpc.bytes(), timeoutMs)))
         return;
-      if (!this.#closed) this.#health.recordFailure(address, failure, rpc);
+      if (!this.#closed) this.#observer.recordFailure(address, failure, rpc);
     };
     let reply: TransportReply;
     try {
-      reply = await this.#parts.post(head, body, timeoutMs, queue);
+      reply = await this.#sender.post(head, body, timeoutMs, queue);
     } catch (error) {
       // A broken connection may mean that a proxy found the RPC too large, so try splitting later RPCs. After a timeout that
       // is not needed, because the leader then sends smaller batches anyway.
@@ -78,13 +75,13 @@ export class PeerRpcs {
     const altered = end.type === "unreadable" ? alterationOf(end.error, address) : null;
     if (altered !== null) {
       // The reply counts as lost. It does not show that the address belongs to another program.
-      this.#context.reporter.report(altered);
+      this.#parts.reporter.report(altered);
       const lost = new TransportError("broken", `the reply of ${address} does not match its checksum`);
       await fail(failureOfError(lost), false);
       throw lost;
     }
     if (end.type === "exchange" || end.type === "refusal")
-      this.#health.recordSuccess(address, rpc.hasPayload);
+      this.#observer.recordSuccess(address, rpc.hasPayload);
     // Suspect the RPC's size after status 413, or after an error without a node's error code, which may come from a proxy.
     // Any other error shows that the RPC reached the node.
     else await fail(failureOfReply(reply), reply.status === 413 || errorCodeOf(reply) === null);
@@ -97,7 +94,7 @@ export class PeerRpcs {
       const isRefusal = (status === 401 || status === 403) && errorCodeOf(reply) !== null;
       return { type: isRefusal ? "refusal" : "error", reply };
     }
-    const { id } = this.#context;
+    const { id } = this.#parts;
     try {
       const response =
         typeof body === "string" ? decodeResponse(body, id) : unpackResponse(body, id, this.#knownReplies);

@@ -1,6 +1,6 @@
-import { failureOfError, failureOfReply } from "../health/peers/peer-health.ts";
-import type { Uses } from "../replica/node-context.ts";
+import type { ReplicaOptions } from "../replica/options.ts";
 import type { TransportReply } from "../replica/ports.ts";
+import { failureOfError, failureOfReply } from "./rpc-failure.ts";
 import type { RequestHead } from "./wire/exchange.ts";
 import { decodeResponse, encodeExchange } from "./wire/wire.ts";
 
@@ -9,7 +9,7 @@ import { decodeResponse, encodeExchange } from "./wire/wire.ts";
  * and otherwise with the problem (`AddressProbe` in member-addresses.ts).
  */
 export function probe(
-  { options }: Uses<"options">,
+  { options }: { readonly options: ReplicaOptions },
   head: RequestHead,
   storeId: string,
 ): Promise<string | null> {

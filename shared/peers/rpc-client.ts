@@ -1,41 +1,35 @@
-import type { CommitWatch } from "../health/peers/commit-watch.ts";
-import { ForwardWatch } from "../health/peers/forward-watch.ts";
-import { LeaderReach } from "../health/peers/leader-reach.ts";
-import type { PeerHealth } from "../health/peers/peer-health.ts";
-import { ReplicationWatch } from "../health/peers/replication-watch.ts";
-import { Dialing } from "../membership/discovery/dialing.ts";
-import type { PeerAdmission } from "../membership/discovery/peer-admission.ts";
-import type { PeerDirectory } from "../membership/discovery/peer-directory.ts";
-import { unreadableRefusal } from "../membership/identity/peer-refusals.ts";
-import type { RollbackDetector } from "../membership/identity/rollback-detector.ts";
 import { quorumValue } from "../raft/quorum.ts";
 import type { NodeId } from "../raft/types.ts";
+import type { RaftReader } from "../replica/core.ts";
+import type { DurableView } from "../replica/durable-view.ts";
 import type { NodeMessage } from "../replica/messages.ts";
-import type { RpcFailed, Uses } from "../replica/node-context.ts";
+import type { Outbox } from "../replica/neighbors.ts";
 import type { SendQueue } from "../replica/ports.ts";
 import { MAX_PIPELINED_RPCS, TransportError, wasNeverSent } from "../replica/ports.ts";
-import { PeerLink, payloadBytes } from "./peer-link.ts";
-import type { RpcContext, RpcEnd, SentRequest } from "./peer-rpcs.ts";
+import type { RpcFailed } from "../replica/turns.ts";
+import type { PeerGate, ReplyVerdict, RpcEnd, RpcObserver } from "./collaborators.ts";
+import { hasPayload, PeerLink, payloadBytes } from "./peer-link.ts";
+import type { RpcParts, SentRequest } from "./peer-rpcs.ts";
 import { encode, PeerRpcs } from "./peer-rpcs.ts";
 import { probe } from "./probe.ts";
-import { byteLength } from "./rpc-parts.ts";
+import { unacknowledged } from "./unacknowledged.ts";
 import type { Introduction, RequestHead } from "./wire/exchange.ts";
 
-type RpcClientContext = Uses<"raft" | "maxElectionTimeoutMs" | "enqueue" | "schedule"> & RpcContext;
+interface RpcClientParts extends RpcParts {
+  readonly durable: DurableView;
+  readonly inFlight: RpcsInFlight;
+  readonly raft: RaftReader;
+}
 
 /** The addresses of the RPCs in flight, one item for each RPC. */
 export type RpcsInFlight = Readonly<Record<SendQueue, string[]>>;
 
-interface RpcClientParts {
-  readonly inFlight: RpcsInFlight;
-  readonly directory: PeerDirectory;
-  readonly admission: PeerAdmission;
-  readonly health: PeerHealth;
-  readonly commits: CommitWatch;
-  readonly rollbackDetector: Pick<RollbackDetector, "problem">;
-}
-
 interface ExchangeOptions {
+  /** The addressed member. Default: none, for an RPC that finds out which node is at the address. */
+  readonly peer?: NodeId;
+  /** The store id that the receiver must have. */
+  readonly storeId?: string | null;
+  readonly messages?: readonly NodeMessage[];
   readonly queue?: SendQueue;
   readonly sent?: SentRequest;
   /** An incarnation that has sent an RPC in the peer's name, which the peer must confirm or deny. */
@@ -45,11 +39,7 @@ interface ExchangeOptions {
 const queues: readonly SendQueue[] = ["control", "entries"];
 
 /** Queues this node's messages by peer, sends them in batched RPCs (exchanges), and passes the responses to the loop. */
-export class RpcClient {
-  readonly leaderReach: LeaderReach;
-  readonly forwards: ForwardWatch;
-  readonly replication: ReplicationWatch;
-  readonly dialing: Dialing;
+export class RpcClient implements Outbox {
   /**
    * The outgoing queues for each peer. `RpcServer` registers its pending replies here, so that a response message can be
    * sent in the reply to the peer's RPC.
@@ -57,40 +47,24 @@ export class RpcClient {
   readonly links = new Map<NodeId, PeerLink>();
   /** The timeout of an RPC with control messages. RPCs from the entries queue get twice as long. */
   readonly rpcTimeoutMs: number;
-  readonly #context: RpcClientContext;
-  readonly #directory: PeerDirectory;
-  readonly #admission: PeerAdmission;
-  readonly #rpcs: PeerRpcs;
-  readonly #commits: CommitWatch;
-  readonly #rollbackDetector: RpcClientParts["rollbackDetector"];
-  readonly #unacknowledged: (message: NodeMessage) => NodeMessage | null;
+  readonly #parts: RpcClientParts;
+  #gate!: PeerGate;
+  #observer!: RpcObserver;
+  #rpcs!: PeerRpcs;
   /** The cached header of outgoing RPCs, by address. It holds this node's introduction, which rarely changes. */
   readonly #heads = new Map<string, { readonly of: Introduction; readonly head: RequestHead }>();
-  readonly #inFlight: RpcsInFlight;
   #closed = false;
 
-  constructor(
-    context: RpcClientContext,
-    { directory, admission, health, commits, rollbackDetector, inFlight }: RpcClientParts,
-    unacknowledged: (message: NodeMessage) => NodeMessage | null,
-  ) {
-    this.#context = context;
-    this.#directory = directory;
-    this.#admission = admission;
-    this.#rpcs = new PeerRpcs(context, health);
-    this.#commits = commits;
-    this.#inFlight = inFlight;
-    this.#rollbackDetector = rollbackDetector;
-    this.#unacknowledged = unacknowledged;
-    this.rpcTimeoutMs = context.options.timings.electionTimeoutMinMs;
-    this.leaderReach = new LeaderReach(context, directory.known, health, (peer) =>
-      this.ask(peer, 2 * this.rpcTimeoutMs),
-    );
-    this.forwards = new ForwardWatch(context, commits, (leader, bytes) => this.#askPadded(leader, bytes));
-    this.replication = new ReplicationWatch(context);
-    this.dialing = new Dialing(context, directory.discovery, (address) =>
-      this.#exchange(address, [], this.rpcTimeoutMs, null, null),
-    );
+  constructor(parts: RpcClientParts) {
+    this.#parts = parts;
+    this.rpcTimeoutMs = parts.options.timings.electionTimeoutMinMs;
+  }
+
+  /** Call it before the first RPC. Both collaborators send RPCs themselves, so they are created after this client. */
+  connect(gate: PeerGate, observer: RpcObserver): void {
+    this.#gate = gate;
+    this.#observer = observer;
+    this.#rpcs = new PeerRpcs(this.#parts, observer);
   }
 
   post(message: NodeMessage, afterWrite: boolean): void {
@@ -106,37 +80,29 @@ export class RpcClient {
     return link;
   }
 
-  /** See `PeerLink.forwardsAt`. */
   forwardsAt(peer: NodeId): number {
     if (!this.#hasRoom(peer, "control")) return Number.POSITIVE_INFINITY;
     return this.links.get(peer)?.forwardsAt ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** Whether the `Forward` message with this RPC id is queued or in flight. */
   readonly isForwarding = (rpcId: number): boolean =>
     this.links.values().some((link) => link.isForwarding(rpcId));
 
-  /** Whether an RPC with entries to `peer` is in flight. */
   isSendingTo(peer: NodeId): boolean {
     return this.links.get(peer)?.window.hasRpcs("entries") ?? false;
   }
 
-  /** See `Transport.getsReceipts`. Only a stream between two Node processes has receipts. */
+  /** Only a stream between two Node processes has receipts. */
   getsReceiptsFrom(peer: NodeId): boolean {
-    const address = this.#directory.known.addressOf(peer);
-    return Boolean(address && this.#context.options.host.transport.getsReceipts?.(address));
+    const address = this.#gate.addressOf(peer);
+    return Boolean(address && this.#parts.options.host.transport.getsReceipts?.(address));
   }
 
-  /** Whether entries are sent to `peer` while earlier entries are still in flight. */
   readonly pipelinesTo = (peer: NodeId): boolean =>
     Number.isFinite(this.links.get(peer)?.window.pacedUntil("entries"));
 
-  /**
-   * Pipelined RPCs to a distant peer are spaced out in time. Returns the earliest time at which that spacing lets entries go
-   * to a majority, or null if the majority does not depend on such a peer.
-   */
   get majorityPacedUntil(): number | null {
-    const { raft, id: self } = this.#context;
+    const { raft, id: self } = this.#parts;
     const { configuration } = raft;
     if (configuration === null) return null;
     const never = Number.NEGATIVE_INFINITY;
@@ -147,11 +113,8 @@ export class RpcClient {
     return Number.isFinite(until) ? until : null;
   }
 
-  /** Starts an RPC for every send queue that has messages and is allowed to send now. */
   flush(now: number): void {
     if (this.#closed) return;
-    this.leaderReach.poll(now);
-    if (this.forwards.streak !== null) this.forwards.poll(now);
     for (const [peer, link] of this.links) {
       if (!link.hasQueued) continue;
       if (link.rpcAt("entries") <= now) link.trimEntries(this.#unacknowledged);
@@ -159,6 +122,9 @@ export class RpcClient {
         if (this.#rpcAt(peer, link, queue) <= now) this.#startRpc(peer, link, queue, now);
     }
   }
+
+  readonly #unacknowledged = (message: NodeMessage): NodeMessage | null =>
+    unacknowledged(this.#parts, this.#gate, message);
 
   /** Like `PeerLink.rpcAt`, but also respects the limit of RPCs in flight to the peer's address. */
   #rpcAt(peer: NodeId, link: PeerLink, queue: SendQueue): number {
@@ -171,113 +137,91 @@ export class RpcClient {
    * may have the same address, and then share the limit.
    */
   #hasRoom(peer: NodeId, queue: SendQueue): boolean {
-    const inFlight = this.#inFlight[queue];
+    const inFlight = this.#parts.inFlight[queue];
     if (inFlight.length < MAX_PIPELINED_RPCS) return true;
-    const address = this.#directory.known.addressOf(peer);
+    const address = this.#gate.addressOf(peer);
     return inFlight.filter((one) => one === address).length < MAX_PIPELINED_RPCS;
   }
 
   #startRpc(peer: NodeId, link: PeerLink, queue: SendQueue, startedAt: number): void {
+    const { clock, options, turns } = this.#parts;
+    const gate = this.#gate;
     const messages = link.take(queue);
-    const address = this.#directory.known.addressOf(peer);
+    const fail = (how: Pick<RpcFailed, "neverArrived" | "timedOutAfterMs" | "isSameLoss">) =>
+      turns.enqueue({ type: "rpc-failed", peer, messages, hasPayload: hasPayload(messages), ...how });
+    const address = gate.addressOf(peer);
     if (address === null) {
       link.recordEnd(messages);
-      this.#context.enqueue({ type: "rpc-failed", peer, messages, neverArrived: true });
+      fail({ neverArrived: true });
       return;
     }
-    // A quarantined node has lost data, so its votes and acknowledgements would be wrong. It still sends the RPC, but
-    // without the messages, so that the peer learns of the quarantine.
-    const isQuarantined = this.#rollbackDetector.problem !== null;
+    // A quarantined node still sends the RPC, but without the messages, so that the peer learns of the quarantine.
+    const { isQuarantined } = gate;
     const rpc = { queue, startedAt, bytes: messages.reduce((sum, one) => sum + payloadBytes(one), 0) };
     const sent: SentRequest = { body: "" };
-    const inFlight = this.#inFlight[queue];
+    const inFlight = this.#parts.inFlight[queue];
     inFlight.push(address);
     const end = (failed: Pick<RpcFailed, "neverArrived" | "timedOutAfterMs"> | null) => {
+      const reached = failed === null;
       inFlight.splice(inFlight.indexOf(address), 1);
-      const isSameLoss = failed !== null && link.window.hasFailed(queue);
+      const isSameLoss = !reached && link.window.hasFailed(queue);
       link.recordEnd(messages);
-      if (failed === null && queue === "entries") this.replication.recordDelivery(peer);
-      this.leaderReach.recordRpc(peer, failed === null);
-      if (failed === null) {
-        if (this.forwards.streak !== null) this.forwards.recordSuccess(peer, byteLength(sent.body));
-      } else if (messages.some(({ type }) => type === "Forward"))
-        this.forwards.recordFailure(peer, byteLength(sent.body), startedAt);
-      link.window.end(rpc, failed === null, this.#context.clock.now());
-      if (!isSameLoss) this.#directory.known.moved.recordOutcome(peer, failed === null);
-      if (failed) this.#context.enqueue({ type: "rpc-failed", peer, messages, ...failed, isSameLoss });
-      else this.#context.schedule();
+      this.#observer.recordOutcome({ peer, queue, messages, request: sent.body, startedAt, reached });
+      link.window.end(rpc, reached, clock.now());
+      if (!isSameLoss) gate.recordOutcome(peer, reached);
+      if (reached) turns.schedule();
+      else fail({ ...failed, isSameLoss });
     };
     const timeoutMs = this.rpcTimeoutMs * (queue === "entries" ? 2 : 1);
-    const storeId = this.#directory.known.storeIdOf(peer);
-    this.#exchange(address, isQuarantined ? [] : messages, timeoutMs, storeId, peer, { queue, sent }).then(
+    const storeId = gate.storeIdOf(peer);
+    this.exchange(address, timeoutMs, {
+      peer,
+      storeId,
+      messages: isQuarantined ? [] : messages,
+      queue,
+      sent,
+    }).then(
       (taken) => end(taken ? null : { neverArrived: isQuarantined }),
       (error: unknown) => {
         const isTimeout = error instanceof TransportError && error.failure === "timeout";
-        const timedOutAfterMs = isTimeout ? this.#context.clock.now() - startedAt : 0;
+        const timedOutAfterMs = isTimeout ? clock.now() - startedAt : 0;
         end({ neverArrived: isQuarantined || wasNeverSent(error), timedOutAfterMs });
       },
     );
-    link.window.begin(rpc, this.#context.options.host.transport.pipelines?.(address, queue) ?? false);
-  }
-
-  /** Sends an empty RPC to a member. Resolves with whether that member itself responded. For `asksFor`, see `ExchangeOptions`. */
-  async ask(
-    id: NodeId,
-    timeoutMs: number,
-    storeId = this.#directory.known.storeIdOf(id),
-    asksFor?: string,
-  ): Promise<boolean> {
-    const { known } = this.#directory;
-    const address = known.addressOf(id);
-    if (address === null) return false;
-    const askAt = (to: string) =>
-      this.#exchange(to, [], timeoutMs, storeId, id, { asksFor }).catch(() => false);
-    const stored = asksFor === undefined ? null : known.untriedStoredAddressOf(id);
-    const atStored = stored === null ? null : askAt(stored);
-    const reached = await askAt(address);
-    // Failures make this node switch to the address that the sender has announced, and the sender may be a clone. So before
-    // recording this failure, wait for the response from the member's stored address. If the real member is there, it
-    // reports the clone first.
-    if (!reached && atStored !== null) await atStored;
-    known.moved.recordOutcome(id, reached);
-    return reached;
-  }
-
-  /** Like `ask`, with a request of at least `bytes`. Its failure does not suggest that the member has moved. */
-  async #askPadded(id: NodeId, bytes: number): Promise<boolean> {
-    const { known, discovery } = this.#directory;
-    const address = known.addressOf(id);
-    if (address === null) return false;
-    const { discoveries } = discovery;
-    const bare = { ...this.#headTo(address, known.storeIdOf(id)), padding: "" };
-    const isPacked = this.#context.options.host.transport.carriesBytes?.(address) === true;
-    const head = { ...bare, padding: "x".repeat(Math.max(0, bytes - encode(bare, [], isPacked).length)) };
-    return await this.#rpcs
-      .post(head, [], 2 * this.rpcTimeoutMs)
-      .then((end) => this.#takeReply(head, end, id, [], discoveries))
-      .catch(() => false);
+    link.window.begin(rpc, options.host.transport.pipelines?.(address, queue) ?? false);
   }
 
   /** Sends one RPC. Resolves with whether the reply was accepted, and rejects if there was no reply. */
-  #exchange(
+  exchange(
     address: string,
-    messages: readonly NodeMessage[],
     timeoutMs: number,
-    toStoreId: string | null,
-    peer: NodeId | null,
-    { queue, sent, asksFor }: ExchangeOptions = {},
+    { peer, storeId = null, messages = [], queue, sent, asksFor }: ExchangeOptions = {},
   ): Promise<boolean> {
-    const { discoveries } = this.#directory.discovery;
-    const known = this.#headTo(address, toStoreId);
+    const known = this.#headTo(address, storeId);
     const head = asksFor === undefined ? known : { ...known, asksFor };
+    const judge = this.#gate.expectReply(head, peer ?? null, messages.length > 0);
     return this.#rpcs
       .post(head, messages, timeoutMs, queue, sent)
-      .then((end) => this.#takeReply(head, end, peer, messages, discoveries));
+      .then((end) => !this.#closed && this.#takeReply(address, end, judge(end), messages));
+  }
+
+  /** Sends a member an RPC of at least `bytes`, without messages. Resolves with whether that member itself responded. */
+  async askPadded(id: NodeId, bytes: number): Promise<boolean> {
+    const address = this.#gate.addressOf(id);
+    if (address === null) return false;
+    const bare = { ...this.#headTo(address, this.#gate.storeIdOf(id)), padding: "" };
+    const isPacked = this.#parts.options.host.transport.carriesBytes?.(address) === true;
+    const head = { ...bare, padding: "x".repeat(Math.max(0, bytes - encode(bare, [], isPacked).length)) };
+    const judge = this.#gate.expectReply(head, id, false);
+    return await this.#rpcs
+      .post(head, [], 2 * this.rpcTimeoutMs)
+      .then((end) => !this.#closed && this.#takeReply(address, end, judge(end), []))
+      .catch(() => false);
   }
 
   #headTo(address: string, toStoreId: string | null): RequestHead {
-    const introduction = this.#directory.introduction();
-    const notes = this.#commits.notesFor(address);
+    const introduction = this.#gate.introduction();
+    const notes = this.#observer.notesFor(address);
     const nested = this.#depthTo(address);
     const known = this.#heads.get(address);
     if (
@@ -300,44 +244,20 @@ export class RpcClient {
   }
 
   #depthTo(address: string): { readonly depth: number } | undefined {
-    const { host, isDurableObject } = this.#context.options;
+    const { host, isDurableObject } = this.#parts.options;
     return host.callDepth && isDurableObject?.(address) ? { depth: host.callDepth.next } : undefined;
   }
 
   /** Processes the reply to an RPC that carried the messages `sent`. Returns whether the reply was accepted. */
-  #takeReply(
-    rpc: RequestHead,
-    end: RpcEnd,
-    peer: NodeId | null,
-    sent: readonly NodeMessage[],
-    discoveries: number,
-  ): boolean {
-    if (this.#closed) return false;
-    if (end.type === "exchange") {
-      const verdict = this.#admission.admitResponse(rpc, end.response, peer);
-      if (verdict !== "deliver") {
-        this.#hangUp(rpc.to);
-        return verdict === "no-peer" && sent.length === 0;
-      }
-      const { id, cannotCall } = end.response;
-      if (cannotCall === this.#context.id) this.#context.enqueue({ type: "cannot-call", peer: id });
-      else this.replication.recordNoReport(id);
-      for (const message of end.response.messages) this.#context.enqueue(message);
+  #takeReply(address: string, end: RpcEnd, verdict: ReplyVerdict, sent: readonly NodeMessage[]): boolean {
+    if (end.type === "exchange" && verdict === "deliver") {
+      this.#observer.recordResponse(end.response);
+      for (const message of end.response.messages) this.#parts.turns.enqueue(message);
       return true;
     }
-    const { status } = end.reply;
     // An error does not show which node has sent it. An overloaded node is spared the new connections.
-    if (status !== 429) this.#hangUp(rpc.to);
-    // Treat some errors as a missing response, because they do not mean that the peer rejects this node. A 5xx or 429 comes
-    // from a stopping or overloaded node, or from a proxy. And if the RPC carried messages or padding, any error but an
-    // explicit refusal may be about that content.
-    const hasContent = sent.length > 0 || rpc.padding !== undefined;
-    if (status >= 500 || status === 429 || (hasContent && end.type !== "refusal"))
-      this.#directory.discovery.recordNoAnswer(rpc.to, discoveries);
-    else if (end.type === "unreadable")
-      this.#admission.recordRefusal(peer, rpc.to, unreadableRefusal(rpc.to, end.error));
-    else this.#admission.recordRefusedBy(peer, rpc.to, end.reply);
-    return false;
+    if (end.type === "exchange" || end.reply.status !== 429) this.#hangUp(address);
+    return verdict === "no-peer" && sent.length === 0;
   }
 
   /**
@@ -345,23 +265,17 @@ export class RpcClient {
    * addresses, a name soon leads to the right node again, but an open connection never does.
    */
   #hangUp(address: string): void {
-    this.#context.options.host.transport.closeIdle?.(address);
+    this.#parts.options.host.transport.closeIdle?.(address);
   }
 
   /** Checks that the node with `storeId` responds at `address` (see `AddressProbe`). */
   async probe(address: string, storeId: string): Promise<string | null> {
-    const head = { ...this.#directory.introduction(), to: address, ...this.#depthTo(address) };
-    const problem = await probe(this.#context, head, storeId);
+    const head = { ...this.#gate.introduction(), to: address, ...this.#depthTo(address) };
+    const problem = await probe(this.#parts, head, storeId);
     if (problem !== null) this.#hangUp(address);
     return problem;
   }
 
-  /** See `Dialing.dial`. */
-  dial(now: number): number {
-    return this.#closed ? Number.POSITIVE_INFINITY : this.dialing.dial(now);
-  }
-
-  /** When the next pipelined RPC may begin. */
   get rpcAt(): number {
     let at = Number.POSITIVE_INFINITY;
     for (const [peer, link] of this.links) {
@@ -380,7 +294,7 @@ export class RpcClient {
    */
   dropIdleLinks(): void {
     for (const [peer, link] of this.links) {
-      if (link.isEmpty && !this.#directory.bootstrap.isMember(peer)) this.links.delete(peer);
+      if (link.isEmpty && !this.#gate.isMember(peer)) this.links.delete(peer);
     }
   }
 
@@ -392,7 +306,6 @@ export class RpcClient {
     return this.#closed;
   }
 
-  /** Stops sending RPCs, and ignores later replies. */
   close(): void {
     this.#closed = true;
     this.#rpcs.close();

@@ -1,9 +1,12 @@
 import { RaftLiteError } from "../errors.ts";
 import type { NodeId } from "../raft/types.ts";
 import { badMessage } from "../replica/codec/fields.ts";
-import type { Uses } from "../replica/node-context.ts";
-import type { ExchangeBody, SendQueue, TransportReply } from "../replica/ports.ts";
+import type { NodeReporter } from "../replica/observe/node-reporter.ts";
+import type { ReplicaOptions } from "../replica/options.ts";
+import type { Clock, ExchangeBody, SendQueue, TransportReply } from "../replica/ports.ts";
 import { TransportError } from "../replica/ports.ts";
+import type { Turns } from "../replica/turns.ts";
+import type { IncarnationHistory } from "../storage/incarnation-history.ts";
 import { sizeText } from "../text/size-text.ts";
 import { fromBase64 } from "../util/base64.ts";
 import { joinBytes } from "../util/join-bytes.ts";
@@ -19,7 +22,13 @@ import { encodeExchange } from "./wire/wire.ts";
  * RPCs are split only after a large one has failed, so a direct connection pays nothing.
  */
 
-export type PartContext = Uses<"options" | "clock" | "reporter" | "incarnations" | "isRunning">;
+export interface SenderParts {
+  readonly clock: Clock;
+  readonly incarnations: IncarnationHistory;
+  readonly options: ReplicaOptions;
+  readonly reporter: NodeReporter;
+  readonly turns: Turns;
+}
 
 /** The reply to each part but the last. */
 const PART_TAKEN = { status: 202, body: '{"ok":true,"part":true}' } as const;
@@ -64,12 +73,12 @@ function transferMs(bytes: number): number {
 
 /** Posts RPCs, whole or in parts, and learns how large a body may be at each address. */
 export class PartSender {
-  readonly #context: PartContext;
+  readonly #parts: SenderParts;
   readonly #limits = new Map<string, { readonly bytes: number; readonly until: number }>();
   #rpcs = 0;
 
-  constructor(context: PartContext) {
-    this.#context = context;
+  constructor(parts: SenderParts) {
+    this.#parts = parts;
   }
 
   /** Like `Transport.post`, but splits a large body. Each part gets `timeoutMs` plus its transfer time. */
@@ -98,7 +107,7 @@ export class PartSender {
     const empty = partBody(head, { call: "", offset: 0, total: 1, data: "" });
     const reply = await this.#post(head, empty, timeoutMs).catch(() => null);
     if (reply === null || !isTaken(reply)) return false;
-    const { clock, reporter } = this.#context;
+    const { clock, reporter } = this.#parts;
     const half = Math.min(FIRST_LIMIT_BYTES, Math.floor(bytes / 2), this.#limitAt(head.to));
     const limit = Math.max(MIN_LIMIT_BYTES, half);
     if (!this.#limits.has(head.to)) {
@@ -111,7 +120,7 @@ export class PartSender {
 
   #limitAt(address: string): number {
     const limit = this.#limits.get(address);
-    return limit !== undefined && this.#context.clock.now() < limit.until
+    return limit !== undefined && this.#parts.clock.now() < limit.until
       ? limit.bytes
       : Number.POSITIVE_INFINITY;
   }
@@ -122,7 +131,7 @@ export class PartSender {
     timeoutMs: number,
     queue?: SendQueue,
   ): Promise<TransportReply> {
-    const { transport } = this.#context.options.host;
+    const { transport } = this.#parts.options.host;
     const extraMs = transferMs(body.length);
     const isCapped = extraMs > MAX_EXTRA_WITH_RECEIPTS_MS && transport.getsReceipts?.(to);
     return transport.post(to, body, timeoutMs + (isCapped ? MAX_EXTRA_WITH_RECEIPTS_MS : extraMs), queue);
@@ -134,7 +143,7 @@ export class PartSender {
     limit: number,
     timeoutMs: number,
   ): Promise<TransportReply> {
-    const rpcId = `${this.#context.incarnations.run}-${++this.#rpcs}`;
+    const rpcId = `${this.#parts.incarnations.run}-${++this.#rpcs}`;
     const total = bytes.length;
     const room = limit - byteLength(partBody(head, { call: rpcId, offset: total, total, data: "" }));
     const step = 3 * Math.floor(Math.max(room, limit / 2) / 4);
@@ -146,7 +155,7 @@ export class PartSender {
         this.#limits.delete(head.to);
         throw new TransportError("broken", `${head.to} no longer accepts split RPCs`);
       }
-      if (!this.#context.isRunning) throw new TransportError("broken", "this node has stopped");
+      if (!this.#parts.turns.isRunning) throw new TransportError("broken", "this node has stopped");
     }
   }
 }

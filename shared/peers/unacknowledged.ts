@@ -1,6 +1,7 @@
-import type { DivergenceDetector } from "../membership/identity/divergence-detector.ts";
+import type { RaftReader } from "../replica/core.ts";
+import type { DurableView } from "../replica/durable-view.ts";
 import type { NodeMessage } from "../replica/messages.ts";
-import type { Uses } from "../replica/node-context.ts";
+import type { PeerGate } from "./collaborators.ts";
 import { payloadBytes } from "./peer-link.ts";
 
 /**
@@ -15,8 +16,8 @@ const MIN_BYTES = 16 << 10;
  * heartbeat's acknowledgement ends the probing, and the leader queues the same entries again.
  */
 export function unacknowledged(
-  { raft, view }: Uses<"raft" | "view">,
-  divergence: DivergenceDetector,
+  { raft, durable: { view } }: { readonly raft: RaftReader; readonly durable: DurableView },
+  gate: PeerGate,
   message: NodeMessage,
 ): NodeMessage | null {
   if (message.type !== "AppendEntries" || message.term !== raft.term || message.term !== view.term)
@@ -30,7 +31,7 @@ export function unacknowledged(
     prevLogIndex: matchIndex,
     prevLogTerm: message.entries[count - 1]!.term,
     entries: message.entries.slice(count),
-    fingerprint: divergence.fingerprintAt(matchIndex),
+    fingerprint: gate.fingerprintAt(matchIndex),
   };
   return rest;
 }

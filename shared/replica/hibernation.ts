@@ -1,8 +1,8 @@
-import type { NodeOptions } from "../membership/node-options.ts";
 import { nodesOf } from "../raft/configuration.ts";
-import type { Raft } from "../raft/raft.ts";
 import type { Configuration } from "../raft/types.ts";
-import type { AlarmReason } from "./options.ts";
+import type { RaftReader } from "./core.ts";
+import type { AlarmReason, ReplicaOptions } from "./options.ts";
+import type { Services } from "./services.ts";
 
 /**
  * The rules in which a hibernating node differs from a resident one. The core's rules are in raft/hibernation.ts.
@@ -53,16 +53,12 @@ export interface Lifecycle {
    */
   readonly waitsBrieflyForMembers: boolean;
   /** Whether the node must not quiesce. */
-  staysAwake(raft: Raft, clients: ClientLoad): boolean;
+  staysAwake(raft: RaftReader, services: Demand): boolean;
   /** Why the host must start this node again after an eviction. undefined: the last reason still holds. */
-  alarmReason(raft: Raft, clients: ClientLoad, hasWoken: boolean): AlarmReason | undefined;
+  alarmReason(raft: RaftReader, services: Demand, hasWoken: boolean): AlarmReason | undefined;
 }
 
-interface ClientLoad {
-  /** The number of requests that wait for an answer. */
-  readonly waiting: number;
-  readonly timers: { readonly hasTimers: boolean };
-}
+type Demand = Pick<Services, "waiting" | "keepsAwake">;
 
 const RESIDENT: Lifecycle = {
   hibernates: false,
@@ -72,7 +68,7 @@ const RESIDENT: Lifecycle = {
   losesMemory: false,
   resumesLeadership: false,
   waitsBrieflyForMembers: false,
-  staysAwake: (_raft, { timers }) => timers.hasTimers,
+  staysAwake: (_raft, services) => services.keepsAwake,
   alarmReason: (raft) => (raft.quiet ? "none" : "awake"),
 };
 
@@ -86,30 +82,35 @@ const HIBERNATING: Lifecycle = {
   waitsBrieflyForMembers: true,
   // With a leader, stay awake while there are timers, such as session TTLs, for that leader to run. Without a leader no
   // timer runs, so stay awake only while client requests are waiting.
-  staysAwake: (raft, clients) => (raft.leader === null ? clients.waiting > 0 : clients.timers.hasTimers),
-  alarmReason(raft, { timers }, hasWoken) {
-    if (timers.hasTimers) return "timers";
+  staysAwake: (raft, services) => (raft.leader === null ? services.waiting > 0 : services.keepsAwake),
+  alarmReason(raft, services, hasWoken) {
+    if (services.keepsAwake) return "timers";
     if (!raft.quiet || !hasWoken) return undefined;
     return raft.isAnyBehind ? "member-behind" : "none";
   },
 };
 
+/** Returns the rules for a node that starts with this configuration. */
+export function lifecycleOf(options: ReplicaOptions, configuration: Configuration | null): Lifecycle {
+  const hibernates = Boolean(options.limits?.quiesceAfterMs) && hasOnlyDurableObjects(options, configuration);
+  return { ...(hibernates ? HIBERNATING : RESIDENT) };
+}
+
 /**
- * Returns whether a node follows the hibernating rules or the resident (always in memory) rules. `before` is the running
- * node's current choice. A cluster stops hibernating when a Node process joins. The node then stays resident until its next
- * start, even if that process leaves.
+ * Makes a running node resident if a Node process has joined its cluster. It stays so until its next start, even if that
+ * process leaves. The core keeps its old rules until then, which is safe.
  */
-export function lifecycleOf(
-  options: NodeOptions,
+export function followMembers(
+  lifecycle: Lifecycle,
+  options: ReplicaOptions,
   configuration: Configuration | null,
-  before?: Lifecycle,
-): Lifecycle {
-  if (before === RESIDENT || !options.limits?.quiesceAfterMs) return RESIDENT;
-  return hasOnlyDurableObjects(options, configuration) ? HIBERNATING : RESIDENT;
+): void {
+  if (lifecycle.hibernates && !hasOnlyDurableObjects(options, configuration))
+    Object.assign(lifecycle, RESIDENT);
 }
 
 export function hasOnlyDurableObjects(
-  { id: self, peers, isDurableObject }: NodeOptions,
+  { id: self, peers, isDurableObject }: ReplicaOptions,
   configuration: Configuration | null,
 ): boolean {
   if (isDurableObject === undefined) return false;

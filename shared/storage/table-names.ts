@@ -28,3 +28,11 @@ export function foldCase(name: string): string {
 export function quoteName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
+
+export function isNamedBy(tables: StateTables, name: string): boolean {
+  if (isReserved(name)) return false;
+  return typeof tables === "function" ? tables(name) : tables.some((one) => foldCase(one) === foldCase(name));
+}
+
+/** A list of table names, or a predicate on table names. */
+export type StateTables = readonly string[] | ((name: string) => boolean);

@@ -1,6 +1,7 @@
-import type { StateMachine, StateTables } from "../../shared/replica/state-machine/state-machine.ts";
+import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { DurableStorage, SqlStorage } from "../../shared/storage/port.ts";
+import type { StateTables } from "../../shared/storage/table-names.ts";
 import { isReserved, quoteName } from "../../shared/storage/table-names.ts";
 import { copiedColumns } from "../../shared/storage/table-pages.ts";
 import { hasTable, schemaObjects } from "../../shared/storage/table-schema.ts";

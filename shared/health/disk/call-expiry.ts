@@ -1,9 +1,20 @@
-import type { Peers } from "../../node/peers.ts";
+import type { PeerDirectory } from "../../membership/discovery/peer-directory.ts";
+import type { CoreRequests, RaftReader } from "../../replica/core.ts";
 import { MAX_CALL_MS } from "../../replica/defaults.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { DiskQuota } from "../../replica/disk/disk-quota.ts";
+import type { LogClock } from "../../replica/log/log-clock.ts";
+import type { Applier } from "../../replica/state-machine/applier.ts";
+import type { ClusterSpace } from "./cluster-space.ts";
 
-type ExpiryContext = Uses<"applier" | "diskQuota" | "raft" | "entryTime">;
-type ExpiryPeers = Pick<Peers, "directory" | "majorityHasSpace">;
+export interface CallExpiryParts {
+  readonly applier: Applier;
+  readonly clusterSpace: ClusterSpace;
+  readonly core: CoreRequests;
+  readonly directory: PeerDirectory;
+  readonly diskQuota: DiskQuota;
+  readonly logClock: LogClock;
+  readonly raft: RaftReader;
+}
 
 const POLL_EVERY_MS = 1000;
 
@@ -16,17 +27,15 @@ const POLL_EVERY_MS = 1000;
  * empty entries follow, with exponential backoff.
  */
 export class CallExpiry {
-  readonly #context: ExpiryContext;
-  readonly #peers: ExpiryPeers;
+  readonly #parts: CallExpiryParts;
   #pollAt = Number.NEGATIVE_INFINITY;
   /** The number of expired idempotency keys that this node still held at the last poll. */
   #expired = 0;
   #appendAt = Number.POSITIVE_INFINITY;
   #pauseMs = POLL_EVERY_MS;
 
-  constructor(context: ExpiryContext, peers: ExpiryPeers) {
-    this.#context = context;
-    this.#peers = peers;
+  constructor(parts: CallExpiryParts) {
+    this.#parts = parts;
   }
 
   /**
@@ -34,10 +43,11 @@ export class CallExpiry {
    * is full.
    */
   poll(now: number): void {
-    const { applier, diskQuota, raft, entryTime } = this.#context;
+    const { applier, clusterSpace, core, directory, diskQuota, raft } = this.#parts;
+    const { entryTime } = this.#parts.logClock;
     if (now < this.#pollAt || raft.role !== "Leader") return;
     this.#pollAt = now + POLL_EVERY_MS;
-    if (!diskQuota.isFull && this.#peers.majorityHasSpace()) return;
+    if (!diskQuota.isFull && clusterSpace.majorityHasSpace()) return;
     const { calls } = applier.dedup;
     const expired = calls.size - calls.countBeyond(entryTime);
     if (expired > 0 && expired !== this.#expired) {
@@ -45,9 +55,9 @@ export class CallExpiry {
       this.#pauseMs = POLL_EVERY_MS;
     }
     this.#expired = expired;
-    const mayFreeSpace = expired > 0 || this.#peers.directory.known.reports.isAnyFull;
+    const mayFreeSpace = expired > 0 || directory.known.reports.isAnyFull;
     if (now < this.#appendAt || !mayFreeSpace || !diskQuota.fits(0, true)) return;
-    if (!raft.step({ type: "noop" }, now).accepted) return;
+    if (!core.appendNoop(now)) return;
     this.#pauseMs *= 2;
     this.#appendAt = this.#pauseMs > MAX_CALL_MS ? Number.POSITIVE_INFINITY : now + this.#pauseMs;
   }

@@ -2,13 +2,22 @@ import type { KnownPeers } from "../../membership/discovery/known-peers.ts";
 import type { LeaderNotes, RequestHead } from "../../peers/wire/exchange.ts";
 import { isMember, quorumValue, withoutOpenSlots } from "../../raft/quorum.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { RaftReader } from "../../replica/core.ts";
+import type { DurableView } from "../../replica/durable-view.ts";
+import type { CatchUp } from "../../replica/log/catch-up.ts";
+import type { ReplicaOptions } from "../../replica/options.ts";
+import type { Clock } from "../../replica/ports.ts";
 import { plural } from "../../text/plural.ts";
 import type { PeerHealth } from "./peer-health.ts";
 
-type CommitWatchContext = Uses<
-  "id" | "options" | "clock" | "raft" | "view" | "catchUp" | "maxElectionTimeoutMs" | "lagOf"
->;
+interface CommitWatchParts {
+  readonly catchUp: CatchUp;
+  readonly clock: Clock;
+  readonly durable: DurableView;
+  readonly id: NodeId;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+}
 
 /** Writes count as stuck if entries are pending and the commit index has not advanced for this many election timeouts. */
 const STUCK_AFTER_TIMEOUTS = 2;
@@ -26,7 +35,7 @@ interface LeaderRpc {
  * the leader sees that. Its RPCs carry the cause to the followers, so that each node can show it.
  */
 export class CommitWatch {
-  readonly #context: CommitWatchContext;
+  readonly #parts: CommitWatchParts;
   readonly #known: KnownPeers;
   readonly #health: PeerHealth;
   /** Since when this node has been an active leader. Null if it is not the leader, or is quiesced. */
@@ -41,15 +50,16 @@ export class CommitWatch {
   #announced: { readonly at: number; readonly problem: string | null } = { at: 0, problem: null };
   #lastLeaderRpc: LeaderRpc | null = null;
 
-  constructor(context: CommitWatchContext, known: KnownPeers, health: PeerHealth) {
-    this.#context = context;
+  constructor(parts: CommitWatchParts, known: KnownPeers, health: PeerHealth) {
+    this.#parts = parts;
     this.#known = known;
     this.#health = health;
   }
 
   /** Updates the check for stuck writes. Must be called in every turn of the loop. */
   poll(now: number): void {
-    const { view, options } = this.#context;
+    const { options } = this.#parts;
+    const { view } = this.#parts.durable;
     const { role, quiet, commitIndex, lastIndex } = view;
     const leads = role === "Leader" && !quiet;
     this.#leadsSince = leads ? (this.#leadsSince ?? now) : null;
@@ -69,7 +79,7 @@ export class CommitWatch {
 
   /** Records the diagnostics in an incoming RPC, if it comes from the leader. */
   recordRpc(head: RequestHead): void {
-    if (head.id !== this.#context.raft.leader) return;
+    if (head.id !== this.#parts.raft.leader) return;
     const { id, to, writeProblem, callProblem } = head;
     this.#lastLeaderRpc = { id, to, writeProblem, callProblem };
   }
@@ -92,11 +102,13 @@ export class CommitWatch {
   }
 
   #notes(): LeaderRpc | null {
-    return this.#lastLeaderRpc?.id === this.#context.view.leader ? this.#lastLeaderRpc : null;
+    return this.#lastLeaderRpc?.id === this.#parts.durable.view.leader ? this.#lastLeaderRpc : null;
   }
 
   #ownProblem(): string | null {
-    const { id: self, clock, view, catchUp, maxElectionTimeoutMs: timeoutMs } = this.#context;
+    const { id: self, clock, catchUp, raft } = this.#parts;
+    const { view } = this.#parts.durable;
+    const timeoutMs = raft.maxElectionTimeoutMs();
     const now = clock.now();
     // Report no problem just after an election, because the followers need time to respond to the new leader.
     if (now - (this.#leadsSince ?? now) < timeoutMs || view.configuration === null) return null;
@@ -112,7 +124,7 @@ export class CommitWatch {
     if (quorumValue(voters, isAble, 0) > 0) return isStuck ? `leader ${self} is waiting for its disk` : null;
     const causes = late.map(({ id, matchIndex, contactMs }) => {
       const address = this.#known.addressOf(id) ?? "an unknown address";
-      const lag = this.#context.lagOf(matchIndex);
+      const lag = this.#parts.durable.lagOf(matchIndex);
       const seen = isUnreached(contactMs)
         ? "does not respond"
         : `is missing ${plural(lag, "entry", "entries")}`;

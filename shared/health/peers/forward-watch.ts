@@ -1,11 +1,17 @@
 import type { NodeId } from "../../raft/types.ts";
+import type { RaftReader } from "../../replica/core.ts";
 import { hasOnlyDurableObjects } from "../../replica/hibernation.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { ReplicaOptions } from "../../replica/options.ts";
+import type { Clock } from "../../replica/ports.ts";
 import { sizeText } from "../../text/size-text.ts";
 import type { CommitWatch } from "./commit-watch.ts";
 import { BLOCKED_AFTER, Streak } from "./streak.ts";
 
-type ForwardWatchContext = Uses<"options" | "clock" | "raft" | "maxElectionTimeoutMs">;
+interface ForwardWatchParts {
+  readonly clock: Clock;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+}
 
 /** Failures of RPCs with forwarded commands to one leader. `bytes` is the size of the largest request that has failed. */
 type ForwardStreak = Streak<{ readonly leader: NodeId; bytes: number }>;
@@ -20,7 +26,7 @@ type ForwardStreak = Streak<{ readonly leader: NodeId; bytes: number }>;
 export class ForwardWatch {
   /** While this is null, `poll` and `recordSuccess` need not be called. */
   streak: ForwardStreak | null = null;
-  readonly #context: ForwardWatchContext;
+  readonly #parts: ForwardWatchParts;
   readonly #commits: CommitWatch;
   readonly #probe: (leader: NodeId, bytes: number) => Promise<boolean>;
   /** When the next probe is due. Infinity while one is in flight. */
@@ -28,17 +34,17 @@ export class ForwardWatch {
 
   /** `probe` sends a request of `bytes`, and resolves with whether the leader has answered. It never rejects. */
   constructor(
-    context: ForwardWatchContext,
+    parts: ForwardWatchParts,
     commits: CommitWatch,
     probe: (leader: NodeId, bytes: number) => Promise<boolean>,
   ) {
-    this.#context = context;
+    this.#parts = parts;
     this.#commits = commits;
     this.#probe = probe;
   }
 
   recordFailure(peer: NodeId, bytes: number, startedAt: number): void {
-    const { options, raft, clock } = this.#context;
+    const { options, raft, clock } = this.#parts;
     if (peer !== raft.leader || hasOnlyDurableObjects(options, raft.configuration)) return;
     const now = clock.now();
     if (this.streak === null || this.#isOver(this.streak, startedAt))
@@ -54,7 +60,8 @@ export class ForwardWatch {
   /** Probes the leader if a probe is due. */
   poll(now: number): void {
     if (this.streak !== null && this.#isOver(this.streak, now)) this.streak = null;
-    const { raft, maxElectionTimeoutMs } = this.#context;
+    const { raft } = this.#parts;
+    const maxElectionTimeoutMs = raft.maxElectionTimeoutMs();
     const blocked = this.#blocked();
     if (blocked === null || raft.quiet || now < this.#probeAt) return;
     const { leader, bytes } = blocked;
@@ -80,19 +87,19 @@ export class ForwardWatch {
 
   #blocked(): ForwardStreak["subject"] | null {
     const { streak } = this;
-    return streak?.subject.leader === this.#context.raft.leader && streak.hasLasted(this.#limitMs)
+    return streak?.subject.leader === this.#parts.raft.leader && streak.hasLasted(this.#limitMs)
       ? streak.subject
       : null;
   }
 
   /** A streak ends with its leader. Time ends only a streak that has not blocked forwarding. */
   #isOver(streak: ForwardStreak, now: number): boolean {
-    const { leader } = this.#context.raft;
+    const { leader } = this.#parts.raft;
     if (leader !== null && leader !== streak.subject.leader) return true;
     return !streak.hasLasted(this.#limitMs) && !streak.hasFailedWithin(this.#limitMs, now);
   }
 
   get #limitMs(): number {
-    return BLOCKED_AFTER * this.#context.raft.electionTimeoutMs();
+    return BLOCKED_AFTER * this.#parts.raft.electionTimeoutMs();
   }
 }

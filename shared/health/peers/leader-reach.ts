@@ -1,10 +1,17 @@
 import type { KnownPeers } from "../../membership/discovery/known-peers.ts";
+import type { NodeOptions } from "../../membership/node-options.ts";
 import type { NodeId } from "../../raft/types.ts";
+import type { RaftReader } from "../../replica/core.ts";
 import { hasOnlyDurableObjects } from "../../replica/hibernation.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { Clock } from "../../replica/ports.ts";
 import type { PeerHealth } from "./peer-health.ts";
 
-type LeaderReachContext = Uses<"id" | "options" | "clock" | "raft" | "maxElectionTimeoutMs">;
+interface LeaderReachParts {
+  readonly clock: Clock;
+  readonly id: NodeId;
+  readonly options: NodeOptions;
+  readonly raft: RaftReader;
+}
 
 /**
  * The leader counts as unreachable after this many failed probes. A single failure may be a lost packet or a closed
@@ -25,7 +32,7 @@ const MIN_FAILED_PROBES = 2;
 export class LeaderReach {
   /** The leader that this node reports as impossible to call, or null. */
   reported: NodeId | null = null;
-  readonly #context: LeaderReachContext;
+  readonly #parts: LeaderReachParts;
   readonly #known: KnownPeers;
   readonly #health: PeerHealth;
   readonly #probe: (peer: NodeId) => Promise<boolean>;
@@ -44,12 +51,12 @@ export class LeaderReach {
 
   /** `probe` resolves with whether the peer itself has answered. It never rejects. */
   constructor(
-    context: LeaderReachContext,
+    parts: LeaderReachParts,
     known: KnownPeers,
     health: PeerHealth,
     probe: (peer: NodeId) => Promise<boolean>,
   ) {
-    this.#context = context;
+    this.#parts = parts;
     this.#known = known;
     this.#health = health;
     this.#probe = probe;
@@ -57,7 +64,8 @@ export class LeaderReach {
 
   /** Probes the leader if a probe is due. Must be called in every turn of the loop. */
   poll(now: number): void {
-    const { raft, maxElectionTimeoutMs, options } = this.#context;
+    const { raft, options } = this.#parts;
+    const maxElectionTimeoutMs = raft.maxElectionTimeoutMs();
     const leader = raft.role === "Leader" || raft.quiet ? null : raft.leader;
     if (leader !== this.#leader) {
       this.#leader = leader;
@@ -77,7 +85,7 @@ export class LeaderReach {
   }
 
   #recordFailedProbe(leader: NodeId): void {
-    const { id: self, options, raft } = this.#context;
+    const { id: self, options, raft } = this.#parts;
     this.#failedProbes++;
     const address = this.#known.addressOf(leader) ?? "";
     if (options.host.transport.acceptsSlowly?.(address, options.timings.electionTimeoutMinMs)) {
@@ -103,12 +111,12 @@ export class LeaderReach {
   /** Records whether an RPC reached `peer`. */
   recordRpc(peer: NodeId, reached: boolean): void {
     if (peer !== this.#leader) return;
-    if (reached) this.#reset(this.#context.clock.now());
+    if (reached) this.#reset(this.#parts.clock.now());
     else this.#hasFailedRpc = true;
   }
 
   recordUnconfirmed(leader: NodeId): void {
-    this.#unconfirmed = { id: leader, at: this.#context.clock.now() };
+    this.#unconfirmed = { id: leader, at: this.#parts.clock.now() };
   }
 
   #reset(now: number): void {
@@ -131,7 +139,8 @@ export class LeaderReach {
   }
 
   #unreached(): NodeId | null {
-    const { raft, clock, maxElectionTimeoutMs } = this.#context;
+    const { raft, clock } = this.#parts;
+    const maxElectionTimeoutMs = raft.maxElectionTimeoutMs();
     if (raft.leader !== null) return this.#failedProbes >= MIN_FAILED_PROBES ? this.#leader : null;
     const unconfirmed = this.#unconfirmed;
     return unconfirmed !== null && clock.now() - unconfirmed.at <= maxElectionTimeoutMs

@@ -1,11 +1,17 @@
 import type { PeerDirectory } from "../../membership/discovery/peer-directory.ts";
 import type { RollbackDetector } from "../../membership/identity/rollback-detector.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { NodeOptions } from "../../membership/node-options.ts";
+import type { RaftReader } from "../../replica/core.ts";
 import type { AwaitedPeer } from "../../replica/observe/events.ts";
+import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
 import { awaitedText } from "../log/log-text.ts";
 import type { PeerHealth } from "./peer-health.ts";
 
-type MajorityWatchContext = Uses<"options" | "raft" | "reporter">;
+interface MajorityWatchParts {
+  readonly options: NodeOptions;
+  readonly raft: RaftReader;
+  readonly reporter: NodeReporter;
+}
 
 /** How often a node without a leader logs which peers it waits for. */
 const REPORT_EVERY_MS = 10_000;
@@ -23,7 +29,7 @@ const NOT_ADDED = "answers, but no leader has added and reached this node";
  * leaderless node runs turns anyway, and a quiesced node is not woken for a log line.
  */
 export class MajorityWatch {
-  readonly #context: MajorityWatchContext;
+  readonly #parts: MajorityWatchParts;
   readonly #directory: PeerDirectory;
   readonly #health: PeerHealth;
   readonly #rollbackDetector: RollbackDetector;
@@ -33,12 +39,12 @@ export class MajorityWatch {
   #hasReported = false;
 
   constructor(
-    context: MajorityWatchContext,
+    parts: MajorityWatchParts,
     directory: PeerDirectory,
     health: PeerHealth,
     rollbackDetector: RollbackDetector,
   ) {
-    this.#context = context;
+    this.#parts = parts;
     this.#directory = directory;
     this.#health = health;
     this.#rollbackDetector = rollbackDetector;
@@ -49,7 +55,7 @@ export class MajorityWatch {
     if (!this.#isLeaderless()) {
       // A hibernating node may give up before its first report, and it runs no turns after that. It names only the peers whose
       // RPCs have failed, because an RPC to any other may still time out.
-      if (this.#reportAt !== null && !this.#hasReported && this.#context.raft.hasGivenUp)
+      if (this.#reportAt !== null && !this.#hasReported && this.#parts.raft.hasGivenUp)
         this.#report(this.#unreached() ?? []);
       this.#reportAt = null;
       this.#hasReported = false;
@@ -57,13 +63,13 @@ export class MajorityWatch {
     }
     // Wait at least two election timeouts before the first report: one to notice that the leader is gone, and one to elect
     // another.
-    const { electionTimeoutMaxMs } = this.#context.options.timings;
+    const { electionTimeoutMaxMs } = this.#parts.options.timings;
     this.#reportAt ??= now + Math.max(FIRST_REPORT_AFTER_MS, 2 * electionTimeoutMaxMs);
     if (now < this.#reportAt) return;
     this.#reportAt += REPORT_EVERY_MS;
     // After a pause of the process, the missed reports are skipped.
     if (this.#reportAt <= now) this.#reportAt = now + REPORT_EVERY_MS;
-    const { start } = this.#context.options;
+    const { start } = this.#parts.options;
     // A joining node requests no votes, so its report says instead that no leader has added it.
     const fallback = start?.type === "join" && this.#directory.clusterId === null ? NOT_ADDED : NO_VOTE;
     const awaited =
@@ -73,12 +79,12 @@ export class MajorityWatch {
 
   #report(awaited: readonly AwaitedPeer[]): void {
     this.#hasReported = true;
-    if (awaited.length > 0) this.#context.reporter.report({ type: "no-majority", peers: awaited });
+    if (awaited.length > 0) this.#parts.reporter.report({ type: "no-majority", peers: awaited });
   }
 
   /** Whether this node looks for a leader and knows none. */
   #isLeaderless(): boolean {
-    const { leader, quiet } = this.#context.raft;
+    const { leader, quiet } = this.#parts.raft;
     return (
       leader === null &&
       !quiet &&
@@ -105,7 +111,7 @@ export class MajorityWatch {
     const unreached = this.#others().flatMap(({ id, address, problem }) =>
       problem === null ? [] : [{ id, address, problem }],
     );
-    if (!this.#context.raft.isBootstrapped) return size - unreached.length > size / 2 ? null : unreached;
+    if (!this.#parts.raft.isBootstrapped) return size - unreached.length > size / 2 ? null : unreached;
     // Once the cluster's first entry is committed, only identified voters count towards a majority. Unclaimed voter slots do
     // not.
     const voters = this.#directory.known.memberIds();

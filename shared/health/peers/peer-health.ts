@@ -1,18 +1,19 @@
 import type { KnownPeers } from "../../membership/discovery/known-peers.ts";
-import { isGatewayStatus } from "../../protocol/gateway-status.ts";
+import type { FailedRpc, RpcFailure } from "../../peers/rpc-failure.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { Uses } from "../../replica/node-context.ts";
-import type { TransportReply } from "../../replica/ports.ts";
-import { TransportError } from "../../replica/ports.ts";
+import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
+import type { Clock } from "../../replica/ports.ts";
 import { sizeText } from "../../text/size-text.ts";
-import { fieldsOf, parseJson } from "../../util/json.ts";
 
 /**
  * Tracks which peers are unreachable, and why. A proxy may pass small heartbeats and block larger RPCs with entries or
  * commands. So a successful heartbeat does not clear a failure of those RPCs; only the success of such an RPC does.
  */
 
-type PeerHealthContext = Uses<"clock" | "reporter">;
+interface PeerHealthParts {
+  readonly clock: Clock;
+  readonly reporter: NodeReporter;
+}
 
 /** An outage is logged after this time, which is enough to restart a peer or to start a cluster's nodes one by one. */
 const REPORTED_AFTER_MS = 5_000;
@@ -32,21 +33,6 @@ const FORGOTTEN_AFTER_MS = 30_000;
  */
 const REFUSAL_SHOWN_MS = 10_000;
 
-export interface RpcFailure {
-  /** The problem, worded to follow the address in a sentence, such as "refuses connections". */
-  readonly problem: string;
-  /** The RPC got an error response other than those that indicate a stopped node (`isGatewayStatus`). */
-  readonly isRefusal: boolean;
-  readonly isAnswer: boolean;
-}
-
-export interface FailedRpc {
-  /** The RPC carried entries or commands. */
-  readonly hasPayload: boolean;
-  /** Returns the size of the RPC's request. */
-  readonly bytes: () => number;
-}
-
 interface Outage {
   readonly since: number;
   lastAt: number;
@@ -60,13 +46,13 @@ interface Outage {
 }
 
 export class PeerHealth {
-  readonly #context: PeerHealthContext;
+  readonly #parts: PeerHealthParts;
   readonly #known: KnownPeers;
   /** The current outages, by peer address. */
   readonly #outages = new Map<string, Outage>();
 
-  constructor(context: PeerHealthContext, known: KnownPeers) {
-    this.#context = context;
+  constructor(parts: PeerHealthParts, known: KnownPeers) {
+    this.#parts = parts;
     this.#known = known;
   }
 
@@ -79,11 +65,11 @@ export class PeerHealth {
     this.#outages.delete(address);
     if (!outage.isReported) return;
     const peer = this.#peerAt(address);
-    if (peer !== undefined) this.#context.reporter.report({ type: "peer-reached", peer, address });
+    if (peer !== undefined) this.#parts.reporter.report({ type: "peer-reached", peer, address });
   }
 
   recordFailure(address: string, { problem, isRefusal, isAnswer }: RpcFailure, rpc: FailedRpc): void {
-    const now = this.#context.clock.now();
+    const now = this.#parts.clock.now();
     const outage = this.#outageAt(address) ?? {
       since: now,
       lastAt: now,
@@ -105,7 +91,7 @@ export class PeerHealth {
     const peer = this.#peerAt(address);
     if (peer === undefined) return;
     outage.isReported = true;
-    this.#context.reporter.report({ type: "peer-unreached", peer, address, problem: outage.problem });
+    this.#parts.reporter.report({ type: "peer-unreached", peer, address, problem: outage.problem });
   }
 
   /** Returns the id of the peer at `address`: null if the peer is not identified yet, undefined if no peer has that address. */
@@ -115,7 +101,7 @@ export class PeerHealth {
 
   #outageAt(address: string, withinMs = FORGOTTEN_AFTER_MS): Outage | undefined {
     const outage = this.#outages.get(address);
-    return outage !== undefined && this.#context.clock.now() - outage.lastAt <= withinMs ? outage : undefined;
+    return outage !== undefined && this.#parts.clock.now() - outage.lastAt <= withinMs ? outage : undefined;
   }
 
   /** Returns why RPCs to `address` currently fail, or null if they succeed or none was sent recently. */
@@ -133,36 +119,4 @@ export class PeerHealth {
     const outage = this.#outageAt(address, REFUSAL_SHOWN_MS);
     return outage?.isReported && (outage.isAnswer || outage.isOfPayload) ? outage.problem : null;
   }
-}
-
-/** Returns the error code in a node's reply, or null if the reply has none, as when it comes from a proxy. */
-export function errorCodeOf({ body }: TransportReply): string | null {
-  const { code } = fieldsOf(typeof body === "string" ? parseJson(body) : undefined);
-  return typeof code === "string" && /^[a-z-]{1,40}$/.test(code) ? code : null;
-}
-
-/** Describes the failure of an RPC whose reply is an error or is unreadable. */
-export function failureOfReply(reply: TransportReply): RpcFailure {
-  const { status } = reply;
-  const problem = `answers with status ${status}`;
-  // These statuses mean that the node is down. They come from a proxy, or from a node that is not running.
-  if (isGatewayStatus(status)) return { problem, isRefusal: false, isAnswer: true };
-  const code = errorCodeOf(reply);
-  const detail = status === 200 ? ", but not as a node" : code === null ? "" : `, ${code}`;
-  return { problem: problem + detail, isRefusal: true, isAnswer: true };
-}
-
-/** Describes the failure of an RPC that got no reply. */
-export function failureOfError(error: unknown): RpcFailure {
-  return { problem: problemOf(error), isRefusal: false, isAnswer: false };
-}
-
-function problemOf(error: unknown): string {
-  const { failure, cause } = error instanceof TransportError ? error : { failure: "broken", cause: error };
-  const { code } = (cause ?? {}) as { readonly code?: unknown };
-  if (failure === "unresolved") return "has a name that cannot be resolved";
-  if (failure === "refused") return "refuses connections";
-  if (failure === "timeout" || code === "ETIMEDOUT") return "does not answer";
-  if (typeof code !== "string" || code === "ECONNRESET" || code === "EPIPE") return "breaks off connections";
-  return `cannot be called (${code})`;
 }

@@ -1,11 +1,20 @@
 import { isMember, members, quorumSize, withoutOpenSlots } from "../../raft/quorum.ts";
 import type { LogIndex, NodeId, RaftView, Term } from "../../raft/types.ts";
+import type { CoreRequests, RaftReader } from "../../replica/core.ts";
 import { hasOnlyDurableObjects } from "../../replica/hibernation.ts";
 import type { NodeMessage } from "../../replica/messages.ts";
-import type { RpcFailed, Uses } from "../../replica/node-context.ts";
+import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
+import type { ReplicaOptions } from "../../replica/options.ts";
+import type { RpcFailed } from "../../replica/turns.ts";
 import { BLOCKED_AFTER, Streak } from "./streak.ts";
 
-type ReplicationWatchContext = Uses<"options" | "raft" | "reporter">;
+interface ReplicationWatchParts {
+  readonly core: CoreRequests;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+  readonly reporter: NodeReporter;
+}
+
 type Follower = RaftView["peers"][number];
 type FailureStreak = Streak<{ readonly term: Term; readonly matchIndex: LogIndex }>;
 
@@ -33,7 +42,7 @@ const RETRY_AFTER = 4;
  *   it checks before it reports (leader-reach.ts).
  */
 export class ReplicationWatch {
-  readonly #context: ReplicationWatchContext;
+  readonly #parts: ReplicationWatchParts;
   /** Each follower's failed RPCs with entries, in one term and at one match index. */
   readonly #failures = new Map<NodeId, FailureStreak>();
   /** Each follower's consecutive reports, in one term, that it cannot call this node. */
@@ -42,8 +51,8 @@ export class ReplicationWatch {
   /** The term in which each cause was last logged. */
   readonly #warnedIn = { entries: 0, calls: 0 };
 
-  constructor(context: ReplicationWatchContext) {
-    this.#context = context;
+  constructor(parts: ReplicationWatchParts) {
+    this.#parts = parts;
   }
 
   /** Records a delivered RPC from the entries queue. */
@@ -57,7 +66,7 @@ export class ReplicationWatch {
   }
 
   recordFailure({ peer, messages, timedOutAfterMs = 0 }: RpcFailed, now: number): void {
-    const { raft, options } = this.#context;
+    const { raft, options } = this.#parts;
     if (raft.role !== "Leader" || hasOnlyDurableObjects(options, raft.configuration)) return;
     const view = raft.view();
     const follower = view.peers.find(({ id }) => id === peer);
@@ -77,10 +86,10 @@ export class ReplicationWatch {
 
   /** Records a reply in which `peer` reports that it cannot call this node. */
   recordReport(peer: NodeId, now: number): void {
-    const { raft } = this.#context;
+    const { raft } = this.#parts;
     if (raft.role !== "Leader" || raft.configuration === null) return;
     // A full accept queue drops handshakes, which looks like a firewall to a follower.
-    if (this.#context.options.host.hasAcceptQueue?.()) {
+    if (this.#parts.options.host.hasAcceptQueue?.()) {
       this.#reports.clear();
       return;
     }
@@ -97,7 +106,7 @@ export class ReplicationWatch {
   }
 
   #reportsOf(peer: NodeId, now: number): Streak<Term> | null {
-    const { raft } = this.#context;
+    const { raft } = this.#parts;
     const streak = this.#reports.get(peer);
     return streak?.subject === raft.term && streak.hasFailedWithin(DOWN_AFTER * raft.electionTimeoutMs(), now)
       ? streak
@@ -119,29 +128,29 @@ export class ReplicationWatch {
   }
 
   #transfer(cause: "entries" | "calls", message: string, now: number): void {
-    const { raft, reporter } = this.#context;
+    const { raft, reporter } = this.#parts;
     if (this.#warnedIn[cause] !== raft.term) reporter.report({ type: "notice", message });
     this.#warnedIn[cause] = raft.term;
-    raft.step({ type: "transfer", cannotReplicate: true }, now);
+    this.#parts.core.transferLeadership({ cannotReplicate: true }, now);
     this.#retryAt = now + RETRY_AFTER * raft.electionTimeoutMs();
   }
 
   #isBlocked(follower: Follower, now: number): boolean {
     const streak = this.#streakOf(follower);
-    const limitMs = BLOCKED_AFTER * this.#context.raft.electionTimeoutMs();
+    const limitMs = BLOCKED_AFTER * this.#parts.raft.electionTimeoutMs();
     // The last failure must be recent, because a slow RPC or a snapshot may be under way since.
     return streak?.hasLasted(limitMs) === true && streak.hasFailedWithin(limitMs, now);
   }
 
   #streakOf({ id, matchIndex }: Follower): FailureStreak | null {
     const streak = this.#failures.get(id);
-    return streak?.subject.term === this.#context.raft.term && streak.subject.matchIndex === matchIndex
+    return streak?.subject.term === this.#parts.raft.term && streak.subject.matchIndex === matchIndex
       ? streak
       : null;
   }
 
   #hasResponded({ contactMs }: Follower, withinTimeouts: number): boolean {
-    return contactMs !== null && contactMs < withinTimeouts * this.#context.raft.electionTimeoutMs();
+    return contactMs !== null && contactMs < withinTimeouts * this.#parts.raft.electionTimeoutMs();
   }
 }
 

@@ -1,4 +1,4 @@
-import { expiriesOf } from "../../replica/state-machine/kind.ts";
+import { expiriesOf } from "../../store/store-kind.ts";
 import type { StoreReader } from "../context.ts";
 
 /** Calls `look`, whose reads and new lists skip the keys that `ReadPoint.expiredUpTo` names. */

@@ -1,7 +1,7 @@
 import type { NodeApi } from "../../node/api.ts";
 import { remoteOf } from "../../programs/objects/remote.ts";
+import { runnerOf } from "../../programs/runner-of.ts";
 import { POLL_MS } from "../../protocol/object-calls.ts";
-import { runnerOf } from "../../replica/state-machine/kind.ts";
 import type { StateMachine } from "../../replica/state-machine/state-machine.ts";
 import { nextTurn } from "../../util/next-turn.ts";
 import type { WatchMessage } from "./method-answer.ts";

@@ -1,12 +1,25 @@
-import type { Uses } from "../../replica/node-context.ts";
+import type { RpcClient } from "../../peers/rpc-client.ts";
+import type { RaftReader } from "../../replica/core.ts";
+import type { Lifecycle } from "../../replica/hibernation.ts";
+import type { Clock } from "../../replica/ports.ts";
+import type { EventHandlers, Service } from "../../replica/services.ts";
+import type { Turns } from "../../replica/turns.ts";
 import type { Discovery } from "./discovery.ts";
+import type { PeerDirectory } from "./peer-directory.ts";
 
 /**
  * Schedules the RPCs that find out which node is at which address. An address is not asked again once a matching node has
  * answered there.
  */
 
-type DialingContext = Uses<"clock" | "schedule">;
+interface DialingParts {
+  readonly clock: Clock;
+  readonly directory: PeerDirectory;
+  readonly lifecycle: Lifecycle;
+  readonly raft: RaftReader;
+  readonly rpc: RpcClient;
+  readonly turns: Turns;
+}
 
 /** The limits of the exponential backoff while no node answers at an address. */
 const minPauseMs = 10;
@@ -21,21 +34,28 @@ interface Dial {
   isInFlight: boolean;
 }
 
-export class Dialing {
-  readonly #context: DialingContext;
+export class Dialing implements Service {
+  dueAt: number = Number.POSITIVE_INFINITY;
+  /** The addresses depend on the configuration and the role, as they are at the end of a turn. */
+  readonly on: EventHandlers = { sending: (now) => this.#dialIfNeeded(now) };
+  readonly #parts: DialingParts;
   readonly #discovery: Discovery;
-  readonly #askAt: (address: string) => Promise<unknown>;
   readonly #dials = new Map<string, Dial>();
 
-  /** `ask` sends an RPC to identify the node at `address`, and records the response. It rejects if there is no response. */
-  constructor(context: DialingContext, discovery: Discovery, ask: (address: string) => Promise<unknown>) {
-    this.#context = context;
-    this.#discovery = discovery;
-    this.#askAt = ask;
+  constructor(parts: DialingParts) {
+    this.#parts = parts;
+    this.#discovery = parts.directory.discovery;
+  }
+
+  #dialIfNeeded(now: number): void {
+    const { directory, lifecycle, raft } = this.#parts;
+    const dials =
+      !raft.quiet && (lifecycle.dialsMembers || raft.role === "Leader" || !directory.own.isBoundVoter);
+    this.dueAt = dials ? this.#dial(now) : Number.POSITIVE_INFINITY;
   }
 
   /** Contacts the addresses that are due. Returns the time of the next attempt, or Infinity if none is planned. */
-  dial(now: number): number {
+  #dial(now: number): number {
     let nextAt = Number.POSITIVE_INFINITY;
     for (const address of this.#discovery.addressesToAsk()) {
       let dial = this.#dials.get(address);
@@ -64,13 +84,13 @@ export class Dialing {
       // RPC.
       const nextAt = discovery.hasNoSlotAt(address)
         ? Number.POSITIVE_INFINITY
-        : this.#context.clock.now() + dial.pauseMs;
+        : this.#parts.clock.now() + dial.pauseMs;
       // After a failure, keep an earlier time that `askSoon` set meanwhile: the peer may have started after the RPC began.
       dial.nextAt = answered ? nextAt : Math.min(dial.nextAt, nextAt);
       if (discovery.isDiscovering) this.askSoon();
-      else this.#context.schedule();
+      else this.#parts.turns.schedule();
     };
-    this.#askAt(address).then(
+    this.#parts.rpc.exchange(address, this.#parts.rpc.rpcTimeoutMs).then(
       () => end(true),
       () => {
         discovery.recordNoAnswer(address, discoveries);
@@ -81,8 +101,8 @@ export class Dialing {
 
   /** Retries all addresses soon. Called when a node has started, perhaps at an address that did not respond a moment ago. */
   askSoon(): void {
-    const soon = this.#context.clock.now() + minPauseMs;
+    const soon = this.#parts.clock.now() + minPauseMs;
     for (const dial of this.#dials.values()) dial.nextAt = Math.min(dial.nextAt, soon);
-    this.#context.schedule();
+    this.#parts.turns.schedule();
   }
 }

@@ -2,17 +2,29 @@ import type { ExchangeRequest } from "../../peers/wire/exchange.ts";
 import { FIRST_CLUSTER_VERSION } from "../../raft/cluster-version.ts";
 import { findNode, hasNode } from "../../raft/configuration.ts";
 import type { Learner, NodeId, StepResult } from "../../raft/types.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { CoreRequests, RaftReader } from "../../replica/core.ts";
+import type { Clock } from "../../replica/ports.ts";
+import type { Turns } from "../../replica/turns.ts";
+import type { LogStore } from "../../storage/log-store.ts";
 import { hasOpenSlot, isInConfiguration } from "../admission/checks.ts";
 import { joinRefusal, joinRefused } from "../admission/join-checks.ts";
 import type { PeerRefusal } from "../identity/peer-refusals.ts";
+import type { NodeOptions } from "../node-options.ts";
 import { asSeenFrom } from "./durable-object-addresses.ts";
 import type { AddressProbe, MemberAddress } from "./member-addresses.ts";
 import { candidatesOf, correctionsFor, OutdatedAddresses } from "./member-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 import { wakeForSender } from "./waking.ts";
 
-type JoinContext = Uses<"id" | "options" | "clock" | "raft" | "log" | "wake" | "schedule" | "fail">;
+interface JoinParts {
+  readonly clock: Clock;
+  readonly core: CoreRequests;
+  readonly id: NodeId;
+  readonly log: LogStore;
+  readonly options: NodeOptions;
+  readonly raft: RaftReader;
+  readonly turns: Turns;
+}
 
 /** A node that has not answered at any of its addresses for this long is refused. A DNS lookup may take a while. */
 const UNREACHED_MS = 10_000;
@@ -42,18 +54,18 @@ interface Applicant {
  * will be stored. Other members reply with the leader's address.
  */
 export class JoinRequests {
-  readonly #context: JoinContext;
+  readonly #parts: JoinParts;
   readonly #directory: PeerDirectory;
   readonly #probe: AddressProbe;
   readonly #outdated: OutdatedAddresses;
   /** The nodes that ask to join, by store id. */
   readonly #applicants = new Map<string, Applicant>();
 
-  constructor(context: JoinContext, directory: PeerDirectory, probe: AddressProbe) {
-    this.#context = context;
+  constructor(parts: JoinParts, directory: PeerDirectory, probe: AddressProbe) {
+    this.#parts = parts;
     this.#directory = directory;
     this.#probe = probe;
-    this.#outdated = new OutdatedAddresses(context, directory, probe);
+    this.#outdated = new OutdatedAddresses(parts, directory, probe);
   }
 
   /** Handles a possible join request. Only a leader rejects one. `from` is the sender's IP address. */
@@ -61,11 +73,11 @@ export class JoinRequests {
     request: ExchangeRequest,
     from: string | undefined,
   ): { readonly leaderAt?: string; readonly refused: PeerRefusal | null } {
-    const context = this.#context;
+    const parts = this.#parts;
     const directory = this.#directory;
-    const { raft } = context;
+    const { raft } = parts;
     if (directory.clusterId === null) return { refused: null };
-    const missed = missedBy(context, directory, request);
+    const missed = missedBy(parts, directory, request);
     if (request.joins === undefined && missed === null) return { refused: null };
     const isExpected =
       isInConfiguration(request, directory.known.configuration) ||
@@ -74,15 +86,15 @@ export class JoinRequests {
     if (raft.role === "Leader") {
       const refusal = isExpected || refused !== null ? refused : this.#dialBack(request, from);
       // A refused node must not keep the cluster awake.
-      if (refusal === null) context.wake();
+      if (refusal === null) parts.turns.wake();
       return { refused: refusal };
     }
-    if (refused === null) wakeForSender(context, directory, request);
+    if (refused === null) wakeForSender(parts, directory, request);
     const named = raft.leader ?? missed;
     const leaderAt = named === null ? null : directory.known.addressOf(named);
     return {
       refused: null,
-      ...(leaderAt !== null && { leaderAt: asSeenFrom(request.to, context.id, leaderAt) }),
+      ...(leaderAt !== null && { leaderAt: asSeenFrom(request.to, parts.id, leaderAt) }),
     };
   }
 
@@ -96,7 +108,7 @@ export class JoinRequests {
     if (applicant === undefined || !isSameApplication(applicant.request, request)) {
       applicant = {
         request,
-        since: this.#context.clock.now(),
+        since: this.#parts.clock.now(),
         isProbing: false,
         confirmed: null,
         refusal: null,
@@ -106,12 +118,12 @@ export class JoinRequests {
       if (this.#applicants.size > MAX_APPLICANTS) this.#applicants.delete(oldest!);
     }
     if (!applicant.isProbing)
-      this.#confirm(applicant, candidates).catch((error) => this.#context.fail(error));
+      this.#confirm(applicant, candidates).catch((error) => this.#parts.turns.fail(error));
     return applicant.refusal;
   }
 
   async #confirm(applicant: Applicant, candidates: readonly string[]): Promise<void> {
-    const context = this.#context;
+    const parts = this.#parts;
     const { id, storeId, joins, to } = applicant.request;
     const problems: string[] = [];
     applicant.isProbing = true;
@@ -121,7 +133,7 @@ export class JoinRequests {
         problems.push(`${address} ${problem}`);
         continue;
       }
-      const corrections = await correctionsFor(to, context, this.#directory, this.#probe);
+      const corrections = await correctionsFor(to, parts, this.#directory, this.#probe);
       const { replaces, stays } = joins ?? {};
       const learner = {
         id,
@@ -130,17 +142,17 @@ export class JoinRequests {
         ...(replaces && replaces !== id && { replaces }),
         ...(stays && { stays }),
       };
-      applicant.confirmed = { learner, corrections, until: context.clock.now() + CONFIRMED_MS };
+      applicant.confirmed = { learner, corrections, until: parts.clock.now() + CONFIRMED_MS };
       applicant.refusal = null;
-      context.schedule();
+      parts.turns.schedule();
       break;
     }
     applicant.isProbing = false;
-    if (problems.length < candidates.length || context.clock.now() < applicant.since + UNREACHED_MS) return;
+    if (problems.length < candidates.length || parts.clock.now() < applicant.since + UNREACHED_MS) return;
     const advice = "start it with --advertise URL, using a URL that reaches its --port";
     applicant.refusal = joinRefused(
       id,
-      `leader ${context.id} cannot reach it: ${problems.join(", ")}; ${advice}`,
+      `leader ${parts.id} cannot reach it: ${problems.join(", ")}; ${advice}`,
     );
   }
 
@@ -149,16 +161,16 @@ export class JoinRequests {
    * moved.
    */
   poll(now: number): void {
-    const { raft } = this.#context;
+    const { core, raft } = this.#parts;
     for (const applicant of this.#applicants.values()) this.#advance(applicant, now);
     if (raft.quiet || this.#directory.versions.inForce === FIRST_CLUSTER_VERSION) return;
     const moved = this.#outdated.next(raft.configuration!, now);
-    if (moved !== undefined) raft.step({ type: "address", ...moved }, now);
-    else if (this.#outdated.hasPendingAddressCheck) raft.step({ type: "stay-awake" }, now);
+    if (moved !== undefined) core.setAddress(moved, now);
+    else if (this.#outdated.hasPendingAddressCheck) core.stayAwake(now);
   }
 
   #advance(applicant: Applicant, now: number): void {
-    const { raft } = this.#context;
+    const { core, raft } = this.#parts;
     const { request, confirmed } = applicant;
     const configuration = raft.configuration!;
     if (hasNode(configuration, request)) this.#applicants.delete(request.storeId);
@@ -169,12 +181,11 @@ export class JoinRequests {
         (one) => (findNode(configuration, one.id) ?? one).address !== one.address,
       );
       if (findNode(configuration, id) !== undefined) {
-        if (joins?.replaces === id)
-          applicant.refusal = removalRefusal(id, raft.step({ type: "remove", id }, now));
+        if (joins?.replaces === id) applicant.refusal = removalRefusal(id, core.removeMember(id, now));
       } else if (correction !== undefined) {
-        raft.step({ type: "address", ...correction }, now);
+        core.setAddress(correction, now);
       } else {
-        raft.step({ type: "join", learner: confirmed.learner }, now);
+        core.addLearner(confirmed.learner, now);
       }
     }
   }
@@ -213,9 +224,9 @@ function removalRefusal(id: NodeId, result: StepResult): PeerRefusal | null {
  * cluster id yet accepts messages only from nodes that it has discovered. The result is the leader or, without a leader, a
  * random such voter, because that voter may be the only one that can win an election.
  */
-function missedBy(context: JoinContext, directory: PeerDirectory, request: ExchangeRequest): NodeId | null {
+function missedBy(parts: JoinParts, directory: PeerDirectory, request: ExchangeRequest): NodeId | null {
   if (request.clusterId !== null || !isInConfiguration(request, directory.known.configuration)) return null;
-  const { raft, log, options } = context;
+  const { raft, log, options } = parts;
   const voters = directory.known.memberIds();
   if (raft.leader === null && !voters.includes(request.id)) return null;
   // Check the first configuration as well as the peer list. This node may have been restarted with a list that includes
@@ -224,7 +235,7 @@ function missedBy(context: JoinContext, directory: PeerDirectory, request: Excha
   const mayBeMissed = (id: NodeId) =>
     !directory.known.isInPeerList(id) || !initialMembers.some((slot) => slot.id === id);
   const later = (raft.leader === null ? voters : [raft.leader]).filter(
-    (id) => id !== context.id && id !== request.id && mayBeMissed(id),
+    (id) => id !== parts.id && id !== request.id && mayBeMissed(id),
   );
   return later[later.length > 1 ? options.host.random32() % later.length : 0] ?? null;
 }

@@ -2,8 +2,11 @@ import type { Introduction } from "../../peers/wire/exchange.ts";
 import { isDurableObjectAddress } from "../../protocol/durable-object-base.ts";
 import { findNode, nodesOf } from "../../raft/configuration.ts";
 import type { Configuration, LogIndex, Member, NodeId } from "../../raft/types.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { RaftReader } from "../../replica/core.ts";
+import type { Turns } from "../../replica/turns.ts";
+import type { LogStore } from "../../storage/log-store.ts";
 import { isLoopback } from "../../util/loopback.ts";
+import type { NodeOptions } from "../node-options.ts";
 import { announcedAddress, baseUrlOf } from "./announced-address.ts";
 import { asSeenFrom } from "./durable-object-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
@@ -13,7 +16,13 @@ import type { PeerDirectory } from "./peer-directory.ts";
  * verified first.
  */
 
-type AddressContext = Uses<"id" | "options" | "raft" | "log" | "fail">;
+interface AddressParts {
+  readonly id: NodeId;
+  readonly log: LogStore;
+  readonly options: NodeOptions;
+  readonly raft: RaftReader;
+  readonly turns: Turns;
+}
 
 const MAX_CANDIDATES = 16;
 
@@ -45,7 +54,7 @@ export function candidatesOf(
  */
 export async function correctionsFor(
   dialled: string,
-  { id, raft, log, options }: AddressContext,
+  { id, raft, log, options }: AddressParts,
   directory: PeerDirectory,
   probe: AddressProbe,
 ): Promise<MemberAddress[]> {
@@ -92,7 +101,7 @@ interface AddressCheck extends MemberAddress {
  * list. So if a member is reached at its announced address and another one is stored, the stored one is probed.
  */
 export class OutdatedAddresses {
-  readonly #context: AddressContext;
+  readonly #parts: AddressParts;
   readonly #directory: PeerDirectory;
   readonly #probe: AddressProbe;
   #checks: AddressCheck[] = [];
@@ -102,8 +111,8 @@ export class OutdatedAddresses {
     attempts: 0,
   };
 
-  constructor(context: AddressContext, directory: PeerDirectory, probe: AddressProbe) {
-    this.#context = context;
+  constructor(parts: AddressParts, directory: PeerDirectory, probe: AddressProbe) {
+    this.#parts = parts;
     this.#directory = directory;
     this.#probe = probe;
   }
@@ -120,7 +129,7 @@ export class OutdatedAddresses {
   next(configuration: Configuration, now: number): MemberAddress | undefined {
     if (now >= this.#checkAt) {
       this.#checkAt = now + CHECK_EVERY_MS;
-      const { configurationIndex } = this.#context.raft;
+      const { configurationIndex } = this.#parts.raft;
       if (configurationIndex !== this.#inDoubt.configurationIndex)
         this.#inDoubt = { configurationIndex, attempts: 0 };
       this.#checks = nodesOf(configuration).flatMap((member) => this.#check(member) ?? []);
@@ -143,7 +152,7 @@ export class OutdatedAddresses {
       (one) => one.id === id && one.stored === stored && one.address === address,
     );
     const check: AddressCheck = known ?? { id, stored, address, state: "open", failures: null };
-    if (check.state === "open") this.#try(check, storeId).catch((error) => this.#context.fail(error));
+    if (check.state === "open") this.#try(check, storeId).catch((error) => this.#parts.turns.fail(error));
     return check;
   }
 
@@ -163,11 +172,11 @@ export class OutdatedAddresses {
    */
   #reachedAsAnnounced(id: NodeId): string | null {
     const directory = this.#directory;
-    if (id !== this.#context.id) {
+    if (id !== this.#parts.id) {
       const address = directory.known.addressOf(id);
       return address === directory.known.moved.announcedBy(id) ? address : null;
     }
-    const text = this.#context.options.announcedAddress?.();
+    const text = this.#parts.options.announcedAddress?.();
     const address = directory.dialledAt && baseUrlOf(directory.known.asDialled(directory.dialledAt));
     return text && address?.endsWith(directory.known.asDialled(text)) ? address : null;
   }

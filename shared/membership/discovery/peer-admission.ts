@@ -1,7 +1,10 @@
 import type { ExchangeRequest, ExchangeResponse, RequestHead } from "../../peers/wire/exchange.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { Uses } from "../../replica/node-context.ts";
-import type { TransportReply } from "../../replica/ports.ts";
+import type { RaftReader } from "../../replica/core.ts";
+import type { Lifecycle } from "../../replica/hibernation.ts";
+import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
+import type { Clock, TransportReply } from "../../replica/ports.ts";
+import type { Turns } from "../../replica/turns.ts";
 import type { RpcVerdict } from "../admission/checks.ts";
 import {
   checkHistory,
@@ -16,11 +19,20 @@ import { withFittingAdvice } from "../identity/auto-join-advice.ts";
 import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import { expectedIdRefusal, REMOVED, refusalBy } from "../identity/peer-refusals.ts";
 import type { RollbackDetector } from "../identity/rollback-detector.ts";
+import type { NodeOptions } from "../node-options.ts";
 import type { JoinRequests } from "./join-requests.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 import { DiscoveryWaker } from "./waking.ts";
 
-type AdmissionContext = Uses<"id" | "options" | "raft" | "clock" | "lifecycle" | "reporter" | "wake">;
+interface AdmissionParts {
+  readonly clock: Clock;
+  readonly id: NodeId;
+  readonly lifecycle: Lifecycle;
+  readonly options: NodeOptions;
+  readonly raft: RaftReader;
+  readonly reporter: NodeReporter;
+  readonly turns: Turns;
+}
 
 /** The decision on an incoming RPC, with the addresses of other members (`hint`) if the sender may need them. */
 export type VerdictWithHint = RpcVerdict & {
@@ -32,7 +44,7 @@ export type VerdictWithHint = RpcVerdict & {
  * once the peer has passed the relevant checks, and logs rejections.
  */
 export class PeerAdmission {
-  readonly #context: AdmissionContext;
+  readonly #parts: AdmissionParts;
   readonly #directory: PeerDirectory;
   readonly #detector: RollbackDetector;
   readonly #joinRequests: Pick<JoinRequests, "consider">;
@@ -41,13 +53,13 @@ export class PeerAdmission {
 
   /** `dialSoon`: see `Dialing.askSoon`. */
   constructor(
-    context: AdmissionContext,
+    parts: AdmissionParts,
     directory: PeerDirectory,
     detector: RollbackDetector,
     joinRequests: Pick<JoinRequests, "consider">,
     dialSoon: () => void,
   ) {
-    this.#context = context;
+    this.#parts = parts;
     this.#directory = directory;
     this.#detector = detector;
     this.#joinRequests = joinRequests;
@@ -94,8 +106,8 @@ export class PeerAdmission {
    */
   #withLeader(verdict: RpcVerdict, { id: sender, clusterId, joins }: ExchangeRequest): VerdictWithHint {
     const { known } = this.#directory;
-    const leaderId = this.#context.raft.leader;
-    if (leaderId === null || leaderId === sender || leaderId === this.#context.id) return verdict;
+    const leaderId = this.#parts.raft.leader;
+    if (leaderId === null || leaderId === sender || leaderId === this.#parts.id) return verdict;
     const announced = known.moved.announcedBy(sender);
     const leaderAt = known.storedAddressOf(leaderId);
     if (leaderAt === null) return verdict;
@@ -116,8 +128,8 @@ export class PeerAdmission {
     directory.recordRpc(rpc, rpc.to, from);
     const self = directory.admissionFacts(rpc);
     const { configuration } = self;
-    if (rpc.messages.length === 0) this.#waker.wakeFor(this.#context, directory, rpc);
-    const isTrusted = this.#context.lifecycle.keepsIncarnation && isInConfiguration(rpc, configuration);
+    if (rpc.messages.length === 0) this.#waker.wakeFor(this.#parts, directory, rpc);
+    const isTrusted = this.#parts.lifecycle.keepsIncarnation && isInConfiguration(rpc, configuration);
     return checkSender(rpc, self) ?? checkIncarnation(rpc, self, this.#detector.examine(rpc, isTrusted));
   }
 
@@ -162,7 +174,7 @@ export class PeerAdmission {
       return "drop";
     }
     if (response.leaderAt !== undefined) directory.recordLeaderAt(response.leaderAt);
-    if (id === this.#context.id || !directory.known.isIdentified(response)) return "no-peer";
+    if (id === this.#parts.id || !directory.known.isIdentified(response)) return "no-peer";
     if (directory.known.usualAddressOf(id) === address || directory.known.isStoredAddress(response, address))
       detector.recordAtUsualAddress(response);
     const copyRefusal = checkHistory(response, detector.compare(response));
@@ -171,7 +183,7 @@ export class PeerAdmission {
       this.recordRefusal(id, address, copyRefusal);
       return "drop";
     }
-    if (this.#context.lifecycle.keepsIncarnation) detector.trustIncarnation(response);
+    if (this.#parts.lifecycle.keepsIncarnation) detector.trustIncarnation(response);
     else detector.recordAnswer(response, rpc);
     if (!detector.isKnownIncarnation(response)) return "drop";
     directory.discovery.setIncarnationKnown(storeId, true);
@@ -202,8 +214,8 @@ export class PeerAdmission {
     if (this.#detector.isUnproven) return;
     // A quarantined node logs its problem once, not once for each peer.
     const about = this.#detector.problem === null ? { peer, address } : { peer: null, address: null };
-    const { options } = this.#context;
+    const { options } = this.#parts;
     const message = withFittingAdvice(refusal.message, options.id, options.start?.type === "auto-join");
-    this.#context.reporter.report({ type: "refused", ...about, code: refusal.code, message });
+    this.#parts.reporter.report({ type: "refused", ...about, code: refusal.code, message });
   }
 }

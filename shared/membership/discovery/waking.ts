@@ -1,5 +1,7 @@
 import type { Introduction } from "../../peers/wire/exchange.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { RaftReader } from "../../replica/core.ts";
+import type { Clock } from "../../replica/ports.ts";
+import type { Turns } from "../../replica/turns.ts";
 import { hasSlotFor } from "../admission/checks.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 
@@ -11,12 +13,12 @@ import type { PeerDirectory } from "./peer-directory.ts";
  * responds and votes. A voter that knows its cluster sends no such RPCs without a leader, so it always wakes.
  */
 export function wakeForSender(
-  context: Uses<"raft" | "wake">,
+  parts: { readonly raft: RaftReader; readonly turns: Turns },
   directory: PeerDirectory,
   sender: Introduction,
 ): void {
-  if (!context.raft.hasGivenUp || directory.own.isBoundVoter || !directory.acceptsMessagesOf(sender))
-    context.wake();
+  if (!parts.raft.hasGivenUp || directory.own.isBoundVoter || !directory.acceptsMessagesOf(sender))
+    parts.turns.wake();
 }
 
 /** The initial minimum interval at which members wake a joining node. One attempt to join lasts this long. */
@@ -33,19 +35,19 @@ export class DiscoveryWaker {
   #retryAt = Number.NEGATIVE_INFINITY;
   #retries = 0;
 
-  wakeFor(context: Uses<"raft" | "clock" | "wake">, directory: PeerDirectory, sender: Introduction): void {
+  wakeFor(
+    parts: { readonly clock: Clock; readonly raft: RaftReader; readonly turns: Turns },
+    directory: PeerDirectory,
+    sender: Introduction,
+  ): void {
     const { configuration } = directory.known;
-    if (
-      context.raft.hasGivenUp &&
-      sender.joins === undefined &&
-      directory.introduction().joins !== undefined
-    ) {
-      const now = context.clock.now();
+    if (parts.raft.hasGivenUp && sender.joins === undefined && directory.introduction().joins !== undefined) {
+      const now = parts.clock.now();
       if (now < this.#retryAt) return;
       this.#retryAt = now + FIRST_INTERVAL_MS * 2 ** this.#retries++;
-      context.wake();
+      parts.turns.wake();
     } else if (configuration === null || hasSlotFor(sender.id, configuration)) {
-      wakeForSender(context, directory, sender);
+      wakeForSender(parts, directory, sender);
     }
   }
 }

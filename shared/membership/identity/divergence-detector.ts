@@ -8,12 +8,23 @@ import type {
   ReadIndexResponse,
   RequestVote,
 } from "../../raft/types.ts";
+import type { RaftReader } from "../../replica/core.ts";
+import { areSame, EntryFingerprints, fingerprintOf } from "../../replica/log/entry-fingerprints.ts";
+import type { LogTail } from "../../replica/log/log-tail.ts";
 import type { Fingerprint, Fingerprinted, LogsDiffer, NodeMessage } from "../../replica/messages.ts";
-import type { Uses } from "../../replica/node-context.ts";
-import { areSame, EntryFingerprints, fingerprintOf } from "./entry-fingerprints.ts";
+import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
+import type { Turns } from "../../replica/turns.ts";
+import type { LogStore } from "../../storage/log-store.ts";
 import type { RollbackDetector } from "./rollback-detector.ts";
 
-type DivergenceContext = Uses<"id" | "raft" | "log" | "tail" | "reporter" | "wake">;
+interface DivergenceParts {
+  readonly id: NodeId;
+  readonly log: LogStore;
+  readonly raft: RaftReader;
+  readonly reporter: NodeReporter;
+  readonly tail: LogTail;
+  readonly turns: Turns;
+}
 
 /**
  * Detects two logs that hold different entries under one index and term. Raft's log matching rules that out only while no
@@ -33,7 +44,7 @@ type DivergenceContext = Uses<"id" | "raft" | "log" | "tail" | "reporter" | "wak
  * candidate gets no vote if its last entry contradicts a committed one, and the next leader replaces that entry.
  */
 export class DivergenceDetector {
-  readonly #context: DivergenceContext;
+  readonly #parts: DivergenceParts;
   readonly #rollbackDetector: RollbackDetector;
   readonly #post: (message: NodeMessage) => void;
   readonly #own: EntryFingerprints;
@@ -41,21 +52,21 @@ export class DivergenceDetector {
   #undecided: { readonly peer: NodeId; readonly index: LogIndex } | null = null;
 
   constructor(
-    context: DivergenceContext,
+    parts: DivergenceParts,
     rollbackDetector: RollbackDetector,
     post: (message: NodeMessage) => void,
   ) {
-    this.#context = context;
+    this.#parts = parts;
     this.#rollbackDetector = rollbackDetector;
     this.#post = post;
-    this.#own = new EntryFingerprints(context);
+    this.#own = new EntryFingerprints(parts);
   }
 
   /** Describes the undecided mismatch in one line. Null if there is none, or the other member is quarantined. */
   get problem(): string | null {
     if (this.#undecided === null || this.#rollbackDetector.isQuarantined(this.#undecided.peer)) return null;
     const { peer, index } = this.#undecided;
-    return `the logs of nodes ${this.#context.id} and ${peer} differ at entry ${index}: a member's storage was rolled back or wiped`;
+    return `the logs of nodes ${this.#parts.id} and ${peer} differ at entry ${index}: a member's storage was rolled back or wiped`;
   }
 
   /**
@@ -63,7 +74,7 @@ export class DivergenceDetector {
    * logs may differ legitimately before that.
    */
   fingerprintAt(index: LogIndex): Fingerprint | undefined {
-    return this.#context.raft.isBootstrapped ? this.#own.at(index) : undefined;
+    return this.#parts.raft.isBootstrapped ? this.#own.at(index) : undefined;
   }
 
   /**
@@ -77,7 +88,7 @@ export class DivergenceDetector {
 
   /** Returns the index of the entry whose fingerprint the message carries, or 0 if it carries none. */
   #indexNamedBy(message: Message): LogIndex {
-    const { raft, tail } = this.#context;
+    const { raft, tail } = this.#parts;
     if (message.type === "ReadIndexResponse") return message.readIndex ?? 0;
     if (message.type === "RequestVote") return message.term < raft.term ? 0 : message.lastLogIndex;
     // Only an acknowledgement in the current term gets a fingerprint. A newer leader may have replaced the entries of an
@@ -91,8 +102,8 @@ export class DivergenceDetector {
   /** Returns the message to pass to Raft, or null to drop it. */
   check(message: Message): Message | null {
     // A quarantined node drops the message, which may have been queued before the log mismatch was detected.
-    if (this.#rollbackDetector.isQuarantined(this.#context.id)) return null;
-    if (!this.#context.raft.isBootstrapped) return message;
+    if (this.#rollbackDetector.isQuarantined(this.#parts.id)) return null;
+    if (!this.#parts.raft.isBootstrapped) return message;
     if (message.type === "AppendEntries") return this.#checkAppend(message);
     if (message.type === "AppendEntriesResponse") return this.#checkAcknowledgement(message);
     if (message.type === "RequestVote") return this.#checkCandidate(message);
@@ -100,7 +111,7 @@ export class DivergenceDetector {
   }
 
   #checkAppend(message: Fingerprinted<AppendEntries>): Message | null {
-    const { raft, id } = this.#context;
+    const { raft, id } = this.#parts;
     const { from, term, logClusterId, leaderCommit, prevLogIndex, entries } = message;
     if (term < raft.term || logClusterId !== raft.configuration?.clusterId) return message;
     const index = this.#firstDifference(message);
@@ -127,16 +138,16 @@ export class DivergenceDetector {
    * peer.
    */
   #acceptsReplacement(index: LogIndex): boolean {
-    return index > this.#context.raft.commitIndex && this.#rollbackDetector.isAnyPeerQuarantined;
+    return index > this.#parts.raft.commitIndex && this.#rollbackDetector.isAnyPeerQuarantined;
   }
 
   #checkCandidate(message: Fingerprinted<RequestVote>): Message | null {
     const { fingerprint } = message;
-    if (fingerprint === undefined || fingerprint.index > this.#context.raft.commitIndex) return message;
+    if (fingerprint === undefined || fingerprint.index > this.#parts.raft.commitIndex) return message;
     if (!this.#hasAnother(fingerprint)) return message;
     // The candidate's log contradicts a committed entry, so drop its vote request. The cluster still needs a leader, so wake
     // this node, which can then campaign itself.
-    this.#context.wake();
+    this.#parts.turns.wake();
     return null;
   }
 
@@ -145,7 +156,7 @@ export class DivergenceDetector {
    * are an ordinary conflict, which Raft resolves.
    */
   #firstDifference({ prevLogIndex, fingerprint, entries }: Fingerprinted<AppendEntries>): LogIndex | null {
-    const { raft } = this.#context;
+    const { raft } = this.#parts;
     if (fingerprint?.index === prevLogIndex && this.#hasAnother(fingerprint)) return prevLogIndex;
     for (const entry of entries) {
       if (raft.termAt(entry.index) !== entry.term) break;
@@ -155,7 +166,7 @@ export class DivergenceDetector {
   }
 
   #checkAcknowledgement(message: Fingerprinted<AppendEntriesResponse>): Message | null {
-    const { raft } = this.#context;
+    const { raft } = this.#parts;
     const { from, term, fingerprint } = message;
     if (fingerprint === undefined || term !== raft.term || raft.role !== "Leader") return message;
     if (!this.#holds(fingerprint)) {
@@ -171,7 +182,7 @@ export class DivergenceDetector {
    * passes unchecked: the read must then wait for an AppendEntries, whose fingerprint is checked.
    */
   #checkReadIndex(message: Fingerprinted<ReadIndexResponse>): Message | null {
-    const { raft, log } = this.#context;
+    const { raft, log } = this.#parts;
     const { from, readId, fingerprint } = message;
     if (fingerprint === undefined || fingerprint.index > raft.commitIndex) return message;
     if (!this.#holds(fingerprint)) {
@@ -186,7 +197,7 @@ export class DivergenceDetector {
 
   /** Handles LogsDiffer: a follower's report of a mismatch, or the leader's decision about one. */
   take({ from, term, index, fingerprint }: LogsDiffer): void {
-    const { raft } = this.#context;
+    const { raft } = this.#parts;
     if (fingerprint === undefined) {
       if (term === raft.term && raft.role === "Leader") this.#decide(from, index);
       return;
@@ -197,7 +208,7 @@ export class DivergenceDetector {
   }
 
   #decide(follower: NodeId, index: LogIndex): void {
-    const { raft, id } = this.#context;
+    const { raft, id } = this.#parts;
     if (index <= raft.commitIndex)
       this.#post({
         type: "LogsDiffer",
@@ -213,7 +224,7 @@ export class DivergenceDetector {
 
   /** Quarantines this node, because its entry at `index` differs from the entry that `leader` has committed. */
   #recordDivergence(leader: NodeId, index: LogIndex): void {
-    const { raft, reporter, id } = this.#context;
+    const { raft, reporter, id } = this.#parts;
     if (this.#rollbackDetector.isQuarantined(id)) return;
     if (index <= raft.commitIndex)
       reporter.report({ type: "committed-contradicted", leader, term: raft.term });
@@ -222,7 +233,7 @@ export class DivergenceDetector {
 
   /** Whether this log has a different entry with the fingerprint's index and term. */
   #hasAnother(theirs: Fingerprint): boolean {
-    return this.#context.raft.termAt(theirs.index) === theirs.term && !this.#holds(theirs);
+    return this.#parts.raft.termAt(theirs.index) === theirs.term && !this.#holds(theirs);
   }
 
   #holds(theirs: Fingerprint): boolean {
@@ -234,7 +245,7 @@ export class DivergenceDetector {
   #recordAgreement(peer: NodeId, index: LogIndex): void {
     const undecided = this.#undecided;
     if (undecided === null || index < undecided.index) return;
-    const { raft } = this.#context;
+    const { raft } = this.#parts;
     // Clear the pending mismatch. On a leader, agreement with one follower says nothing about another. So a leader clears it
     // only if the same follower now agrees, or if the entry is committed.
     if (peer === undecided.peer || raft.role !== "Leader" || undecided.index <= raft.commitIndex)

@@ -1,9 +1,16 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { Histories, Introduction, RequestHead } from "../../peers/wire/exchange.ts";
 import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { RaftReader } from "../../replica/core.ts";
+import type { Lifecycle } from "../../replica/hibernation.ts";
+import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
+import type { Clock } from "../../replica/ports.ts";
+import type { Turns } from "../../replica/turns.ts";
+import type { IncarnationHistory } from "../../storage/incarnation-history.ts";
+import type { LogStore } from "../../storage/log-store.ts";
 import type { KnownStore, PeerRecords } from "../../storage/peer-records.ts";
 import { DELETED_DATA } from "../../storage/peer-records.ts";
+import type { NodeOptions } from "../node-options.ts";
 import { divergenceProblem, outText } from "./out-text.ts";
 import { REMOVED } from "./peer-refusals.ts";
 
@@ -19,25 +26,24 @@ import { REMOVED } from "./peer-refusals.ts";
  * They learn each other's log positions from the leader. That matters because any majority may be the one that restarts
  * after a power failure.
  *
- * An RPC from an unknown incarnation is held while this node checks the peer's known address (rpc-server.ts). If another
+ * An RPC from an unknown incarnation is held while this node checks the peer's known address (../gate.ts). If another
  * incarnation responds there and does not know the sender's, the sender is a clone: it runs from a second copy.
  *
  * Members of a hibernating cluster keep their incarnation ids, so only the entries reveal an older copy there.
  */
 
-type RollbackContext = Uses<
-  | "id"
-  | "options"
-  | "clock"
-  | "log"
-  | "raft"
-  | "incarnations"
-  | "peerRecords"
-  | "lifecycle"
-  | "reporter"
-  | "schedule"
-  | "fail"
->;
+interface RollbackParts {
+  readonly clock: Clock;
+  readonly id: NodeId;
+  readonly incarnations: IncarnationHistory;
+  readonly lifecycle: Lifecycle;
+  readonly log: LogStore;
+  readonly options: NodeOptions;
+  readonly peerRecords: PeerRecords;
+  readonly raft: RaftReader;
+  readonly reporter: NodeReporter;
+  readonly turns: Turns;
+}
 
 /**
  * The log positions in this node's RPC header are updated at most this often. Nodes cache the header, so each update costs a
@@ -69,7 +75,7 @@ export interface IncarnationFacts {
 }
 
 export class RollbackDetector {
-  readonly #context: RollbackContext;
+  readonly #parts: RollbackParts;
   readonly #records: PeerRecords;
   #announced: Histories = {};
   #announcedAt = Number.NEGATIVE_INFINITY;
@@ -88,26 +94,26 @@ export class RollbackDetector {
   /** What changed since the last save. */
   readonly #unsaved = { urgent: false, contacts: false, position: false };
 
-  constructor(context: RollbackContext) {
-    this.#context = context;
-    this.#records = context.peerRecords;
-    if (this.#records.isRemoved) throw removedError(context.id);
+  constructor(parts: RollbackParts) {
+    this.#parts = parts;
+    this.#records = parts.peerRecords;
+    if (this.#records.isRemoved) throw removedError(parts.id);
   }
 
   /** Why this node is quarantined, in one line, or null if it is not. */
   get problem(): string | null {
     const { problem } = this.#records;
-    return problem === null ? null : outText(this.#context.id, problem, this.#isInGroup);
+    return problem === null ? null : outText(this.#parts.id, problem, this.#isInGroup);
   }
 
   /** Whether the node `id` is quarantined. For a peer, this is the last state that this node heard of. */
   isQuarantined(id: NodeId): boolean {
-    return id === this.#context.id ? this.#records.problem !== null : this.#records.out.has(id);
+    return id === this.#parts.id ? this.#records.problem !== null : this.#records.out.has(id);
   }
 
   get isAnyPeerQuarantined(): boolean {
     return (
-      this.#context.raft.configuration?.slots.some(({ id }) => id !== null && this.#records.out.has(id)) ===
+      this.#parts.raft.configuration?.slots.some(({ id }) => id !== null && this.#records.out.has(id)) ===
       true
     );
   }
@@ -125,7 +131,7 @@ export class RollbackDetector {
   }
 
   get #isInGroup(): boolean {
-    return this.#context.options.start?.type === "group";
+    return this.#parts.options.start?.type === "group";
   }
 
   /**
@@ -142,7 +148,7 @@ export class RollbackDetector {
    * change.
    */
   announcement(): Histories {
-    const { clock, raft } = this.#context;
+    const { clock, raft } = this.#parts;
     if (clock.now() < this.#announcedAt + ANNOUNCE_EVERY_MS) return this.#announced;
     this.#announcedAt = clock.now();
     const { stores } = this.#records;
@@ -220,7 +226,7 @@ export class RollbackDetector {
   /** Checks that this data directory contains the incarnation and the entry that the peer has recorded for it. */
   #detectOwnRollback({ id, known, clusterId }: Introduction): void {
     if (known === undefined || this.#confirmed.has(known)) return;
-    const { storeId } = this.#context.log;
+    const { storeId } = this.#parts.log;
     const seen = known.find((one) => one.storeId === storeId);
     let problem: string | null = null;
     if (seen !== undefined && !this.#isOwnIncarnation(seen.run))
@@ -229,7 +235,7 @@ export class RollbackDetector {
       problem = `is an older copy, or has lost data: node ${id} has seen entry ${seen.index} of term ${seen.term} in it`;
     if (problem === null) {
       this.#confirmed.add(known);
-      if (clusterId === this.#context.log.clusterId)
+      if (clusterId === this.#parts.log.clusterId)
         for (const one of known) this.#recordPosition(one.storeId, one.run, one);
     } else this.#recordProblem(problem);
   }
@@ -237,7 +243,7 @@ export class RollbackDetector {
   #recordProblem(problem: string): void {
     if (this.#records.problem !== null) return;
     this.#records.problem = problem;
-    const { lifecycle, reporter, id } = this.#context;
+    const { lifecycle, reporter, id } = this.#parts;
     if (!lifecycle.losesMemory) {
       this.#announceNow();
       return;
@@ -265,23 +271,19 @@ export class RollbackDetector {
   recordDeletion(): void {
     if (this.#records.problem !== null) return;
     this.#recordProblem(DELETED_DATA);
-    this.#context.reporter.report({ type: "notice", message: `Warning: ${this.problem}` });
-  }
-
-  get isRemoved(): boolean {
-    return this.#records.isRemoved;
+    this.#parts.reporter.report({ type: "notice", message: `Warning: ${this.problem}` });
   }
 
   /** Persists that this node was removed from the cluster, as a peer has reported, and then stops the node. */
   recordRemoval(): void {
     if (this.#records.isRemoved) return;
     this.#records.isRemoved = true;
-    this.#saveAndThen(() => this.#context.fail(removedError(this.#context.id)));
+    this.#saveAndThen(() => this.#parts.turns.fail(removedError(this.#parts.id)));
   }
 
   #saveAndThen(whenDurable: () => void): void {
-    const { storage } = this.#context.options;
-    const end = (error: unknown) => this.#context.fail(error);
+    const { storage } = this.#parts.options;
+    const end = (error: unknown) => this.#parts.turns.fail(error);
     try {
       storage.transactionSync(() => this.#records.save());
       storage.sync().then(whenDurable, end);
@@ -293,10 +295,10 @@ export class RollbackDetector {
   /** Whether `run` is the current or an earlier incarnation of this data directory. */
   #isOwnIncarnation(run: string): boolean {
     try {
-      return this.#context.incarnations.has(run);
+      return this.#parts.incarnations.has(run);
     } catch (error) {
       // Fail the node, and return true so that a read error is not reported as a copied data directory.
-      this.#context.fail(error);
+      this.#parts.turns.fail(error);
       return true;
     }
   }
@@ -379,7 +381,7 @@ export class RollbackDetector {
 
   /** Returns the term of the entry at `index`, or undefined if the log has no such entry. */
   #termAt(index: LogIndex): Term | undefined {
-    const { log } = this.#context;
+    const { log } = this.#parts;
     return index <= log.lastIndex ? log.termAt(index) : undefined;
   }
 
@@ -396,7 +398,7 @@ export class RollbackDetector {
 
   #saveNow(): void {
     this.#unsaved.urgent = true;
-    this.#context.schedule();
+    this.#parts.turns.schedule();
   }
 
   /**

@@ -1,18 +1,38 @@
-import type { NodeApi } from "../../node/api.ts";
 import type { Term } from "../../raft/types.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { RaftReader } from "../../replica/core.ts";
+import type { LogTail } from "../../replica/log/log-tail.ts";
+import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
+import type { ReplicaOptions } from "../../replica/options.ts";
+import type { Clock } from "../../replica/ports.ts";
+import type { Reads } from "../../replica/reads/reads.ts";
+import type { EventHandlers, Service, Services } from "../../replica/services.ts";
+import type { Applier } from "../../replica/state-machine/applier.ts";
 import { bugText } from "../../replica/state-machine/bug-text.ts";
-import type { TimedWork } from "../../replica/timers/host-alarm.ts";
 import { CLOCK_POLL_MS, CONFIRM_MS, HostAlarm } from "../../replica/timers/host-alarm.ts";
-import type { CommandRunner, StoredAlarm } from "./command-runner.ts";
+import type { Turns } from "../../replica/turns.ts";
+import type { CommandRunner, EntryPlace, PreparedChange, StoredAlarm } from "./command-runner.ts";
 import { storedAlarm } from "./command-runner.ts";
-import type { ObjectPolicy } from "./object-policy.ts";
 
-type AlarmsContext = Uses<
-  "applier" | "clock" | "isOpen" | "options" | "raft" | "reporter" | "schedule" | "tail"
->;
+interface AlarmsParts {
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly kind: CommandRunner;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+  readonly reads: Reads;
+  readonly reporter: NodeReporter;
+  readonly services: Services;
+  readonly tail: LogTail;
+  readonly turns: Turns;
+}
 
-type AlarmRequests = Pick<NodeApi, "read">;
+/** The leader's log, as object-policy.ts offers it. */
+interface AlarmLog {
+  /** Whether this node is the leader and knows the object's state as of the end of its log. */
+  readonly isCurrent: boolean;
+  /** Appends a change that no client requested. Returns false if the caller must retry. Call it only while `isCurrent`. */
+  appendOwn(prepare: (place: EntryPlace) => PreparedChange | null, now: number): boolean;
+}
 
 /** The backoff after a failed run doubles between these bounds, because every run can be a billed wake. */
 const FIRST_PAUSE_MS = 1000;
@@ -33,13 +53,17 @@ const MAX_RERUNS = 100;
  * backoff are replicated, so they survive a leader change or an eviction.
  *
  * A Node process uses the node's timer. A host that evicts the node gets the wake-up time through `onAlarmTime`, and then
- * calls `fire`.
+ * rings its alarm.
  */
-export class Alarms implements TimedWork {
-  readonly hostAlarm: HostAlarm;
-  readonly #context: AlarmsContext;
-  readonly #clients: AlarmRequests;
-  readonly #policy: ObjectPolicy;
+export class Alarms implements Service {
+  readonly on: EventHandlers = {
+    leader: () => {
+      if (this.#parts.raft.role !== "Leader") this.#own = null;
+    },
+  };
+  readonly #hostAlarm: HostAlarm;
+  readonly #parts: AlarmsParts;
+  readonly #log: AlarmLog;
   readonly #runner: CommandRunner;
   /** The term in which this node last compared the stored alarm with its own program's `alarmAt`. */
   #reviewedTerm: Term = 0;
@@ -57,16 +81,17 @@ export class Alarms implements TimedWork {
   /** After a failed leadership check, the alarm does not run again before this monotonic time. */
   #restsUntil = 0;
 
-  constructor(context: AlarmsContext, clients: AlarmRequests, policy: ObjectPolicy) {
-    const { runner } = policy;
-    this.#context = context;
-    this.#clients = clients;
-    this.#policy = policy;
+  constructor(parts: AlarmsParts, log: AlarmLog) {
+    const runner = parts.kind;
+    this.#parts = parts;
+    this.#log = log;
     this.#runner = runner;
-    this.hostAlarm = new HostAlarm(context, {
+    this.#hostAlarm = new HostAlarm(parts, {
       applied: () => this.#alarm?.ringAt ?? null,
       setBy: (entry) => runner.alarmIn(entry)?.ringAt ?? null,
+      fire: () => this.#fire(),
     });
+    parts.services.attach(this.#hostAlarm);
   }
 
   get #alarm(): StoredAlarm | null {
@@ -76,31 +101,41 @@ export class Alarms implements TimedWork {
   }
 
   get #leads(): boolean {
-    return this.#policy.isCurrent && this.#runner.problem === null;
+    return this.#log.isCurrent && this.#runner.problem === null;
   }
 
-  get deadline(): number {
-    const { options, clock } = this.#context;
+  get dueAt(): number {
+    const { options, clock } = this.#parts;
     if (this.#run !== null) return this.#run.deadline;
     const alarm = this.#alarm;
     if (options.onAlarmTime !== undefined || alarm === null || !this.#leads) return Number.POSITIVE_INFINITY;
-    return Math.max(this.#restsUntil, clock.now() + Math.min(alarm.ringAt - clock.wallTime(), CLOCK_POLL_MS));
+    const waitMs = alarm.ringAt - clock.wallTime();
+    return Math.max(this.#restsUntil, waitMs > 0 ? clock.now() + Math.min(waitMs, CLOCK_POLL_MS) : 0);
   }
 
-  /** On the leader, runs a due alarm and appends alarm updates. */
+  /** Runs the due alarm, or gives up a run that has taken too long. */
+  run(): void {
+    if (this.#run === null) void this.#fire();
+    else this.#run.giveUp();
+  }
+
+  /** A leader has work once in each term, and while its update of the alarm is not in the log. */
+  get pollAt(): number {
+    const { role, term } = this.#parts.raft;
+    const hasWork = role === "Leader" && (this.#reviewedTerm !== term || this.#own?.isLogged === false);
+    return hasWork ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
+  }
+
   poll(now: number): void {
-    const { raft, options } = this.#context;
-    if (this.#run !== null && now >= this.#run.deadline) this.#run.giveUp();
-    if (raft.role !== "Leader") this.#own = null;
+    const { raft } = this.#parts;
     if (!this.#leads) return;
     if (this.#reviewedTerm !== raft.term && !raft.quiet) {
       this.#reviewedTerm = raft.term;
       this.#review();
     }
-    if (options.onAlarmTime === undefined && now >= this.#restsUntil) void this.fire();
     const own = this.#alarm === this.#own?.alarm ? this.#own : null;
     if (own !== null && !own.isLogged && own.of !== undefined)
-      own.isLogged = this.#policy.appendOwn((place) => this.#runner.moveAlarm(own.alarm, place), now);
+      own.isLogged = this.#log.appendOwn((place) => this.#runner.moveAlarm(own.alarm, place), now);
   }
 
   /**
@@ -109,7 +144,7 @@ export class Alarms implements TimedWork {
    */
   #review(): boolean {
     const before = this.#alarm;
-    const { clock } = this.#context;
+    const { clock } = this.#parts;
     try {
       const at = this.#runner.alarmTime();
       // Read the clock only after calling the program's `alarmAt`. If that function returns the current time, an earlier
@@ -141,25 +176,25 @@ export class Alarms implements TimedWork {
 
   #warn(what: string): void {
     const message = `Warning: alarmAt has ${what} without a command, so the alarm has not run. Unless this is intended, make alarmAt return a time from the state, not from the clock`;
-    this.#context.reporter.report({ type: "notice", message });
+    this.#parts.reporter.report({ type: "notice", message });
   }
 
   #set(alarm: StoredAlarm | null): void {
     this.#own = { alarm, of: this.#runner.alarm, isLogged: false };
-    this.#context.schedule();
+    this.#parts.turns.schedule();
   }
 
   #postpone({ at, failures: known, reruns }: StoredAlarm): void {
-    const { options, applier } = this.#context;
+    const { options, applier } = this.#parts;
     const kept = options.alarmFailures?.read(applier.applied) ?? 0;
     const failures = Math.max(known, kept);
     if (kept > 0 || this.#own?.isLogged === false)
       options.alarmFailures?.write(applier.applied, failures + 1);
-    this.#set(storedAlarm(at, this.#context.clock.wallTime() + pauseAfter(failures), failures + 1, reruns));
+    this.#set(storedAlarm(at, this.#parts.clock.wallTime() + pauseAfter(failures), failures + 1, reruns));
   }
 
   #rerun({ at, ringAt, reruns = 0 }: StoredAlarm): void {
-    const now = this.#context.clock.wallTime();
+    const now = this.#parts.clock.wallTime();
     // Schedule the rerun for now, or 1 ms earlier if the clock has not advanced since the previous alarm time. The time must
     // differ, because the host's alarm is set again only when the time changes.
     this.#set(storedAlarm(at, now === ringAt ? now - 1 : now, 0, reruns + 1));
@@ -169,15 +204,15 @@ export class Alarms implements TimedWork {
    * Runs the program's `alarm` handler if the alarm is due and this node is the leader. Resolves when the handler has ended,
    * and never rejects.
    */
-  fire(): Promise<void> {
+  #fire(): Promise<void> {
     if (this.#run !== null) return this.#run.done;
-    const { clock } = this.#context;
-    if (!this.hostAlarm.isDue) return Promise.resolve();
+    const { clock } = this.#parts;
+    if (!this.#hostAlarm.isDue) return Promise.resolve();
     const limit = Promise.withResolvers<never>();
     limit.promise.catch(() => undefined);
     const done = this.#confirmAndRun(limit.promise).finally(() => {
       this.#run = null;
-      this.#context.schedule();
+      this.#parts.turns.schedule();
     });
     const giveUp = () => limit.reject(new Error(`it has not ended after ${MAX_RUN_MS / 60_000} minutes`));
     this.#run = { done, deadline: clock.now() + MAX_RUN_MS, giveUp };
@@ -185,13 +220,10 @@ export class Alarms implements TimedWork {
   }
 
   async #confirmAndRun(limit: Promise<never>): Promise<void> {
-    const { clock, options } = this.#context;
+    const { clock, options } = this.#parts;
     // Confirm leadership with a linearizable read: a deposed leader must not run an alarm that its successor has moved. A
     // follower reads too. If the leader is gone, that read leads to an election, and the new leader runs the alarm.
-    const isConfirmed = await this.#clients.read({ timeoutMs: CONFIRM_MS, forward: true }).then(
-      () => true,
-      () => false,
-    );
+    const isConfirmed = await this.#parts.reads.confirmLeader(CONFIRM_MS);
     if (!isConfirmed || !this.#leads) {
       this.#restsUntil = clock.now() + FIRST_PAUSE_MS;
       return;
@@ -206,7 +238,7 @@ export class Alarms implements TimedWork {
       await Promise.race([options.alarm(), limit]);
       hasProgressed = this.#runner.revision() !== revision;
     } catch (error) {
-      if (this.#context.isOpen) this.#report("The alarm", error);
+      if (this.#parts.turns.isOpen) this.#report("The alarm", error);
     }
     if (this.#alarm?.at !== rung.at) return;
     if (hasProgressed && (rung.reruns ?? 0) < MAX_RERUNS) this.#rerun(rung);
@@ -214,7 +246,7 @@ export class Alarms implements TimedWork {
   }
 
   #report(what: string, error: unknown): void {
-    this.#context.reporter.report({ type: "program-failed", what, error: bugText(error) });
+    this.#parts.reporter.report({ type: "program-failed", what, error: bugText(error) });
   }
 }
 

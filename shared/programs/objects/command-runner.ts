@@ -1,7 +1,8 @@
-import type { ErrorCode } from "../../error-codes.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
+import type { KindWithPolicy } from "../../replica/policy-parts.ts";
 import type { Command } from "../../replica/state-machine/command.ts";
-import type { ObjectCosts } from "../../replica/state-machine/work.ts";
+import type { CopyableKind, ProgramProblem } from "../../replica/state-machine/kind.ts";
+import type { HandlerCosts } from "../../replica/state-machine/work.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 
 /** The index and term of the leader's next entry. */
@@ -42,14 +43,6 @@ export interface StoredAlarm {
   readonly moves?: number;
 }
 
-/** Why a program cannot read its state. The node reports it in a 503 response. */
-export interface ProgramProblem {
-  readonly code: ErrorCode;
-  readonly message: string;
-  /** The program's exception, which only the log may show. */
-  readonly bug?: unknown;
-}
-
 /** What the leader tells the runner along with a command. */
 export interface RunConditions {
   /** A command that grows the state's memory beyond this is rejected. */
@@ -58,11 +51,9 @@ export interface RunConditions {
   readonly hasChangedSince?: (index: LogIndex) => boolean;
 }
 
-/** The node's internal interface to the state machine of a `defineObject` object (docs/internals/objects.md). */
-export interface CommandRunner {
-  /** Why the program cannot read its state as of the last applied entry, or null. A later entry may resolve the problem. */
+/** The `MachineKind` of a `defineObject` object, with all that its policy needs (docs/internals/objects.md). */
+export interface CommandRunner extends CopyableKind, KindWithPolicy {
   readonly problem: ProgramProblem | null;
-  /** `held`: the state must not be stored now. `due`: it must be stored immediately. `usual`: the normal schedule applies. */
   readonly snapshotNeed: "held" | "due" | "usual";
   /**
    * Whether the `legacy` program knows this command. Below `CLUSTER_VERSION_WITH_CHANGES` the log cannot hold state changes
@@ -74,14 +65,12 @@ export interface CommandRunner {
    * from this runner.
    */
   run(entry: LogEntry, conditions?: RunConditions): PreparedChange;
-  readonly costs: ObjectCosts;
+  readonly costs: HandlerCosts;
   /**
    * Returns the state for a caller that keeps no reference to it. That is cheaper than the `state` getter, after which the
    * state's JavaScript objects must be rebuilt for the next caller.
    */
   openState(): unknown;
-  /** Ends a read. The reader may have kept references into `state`, so the next reader must get fresh objects. */
-  endRead(): void;
   /**
    * Returns a placeholder with only the command's name. If a command's idempotency key has expired, the leader appends this
    * placeholder and does not run the handler. All members then skip the entry as expired.

@@ -37,8 +37,8 @@ export class LegacyState {
     return this.#machine;
   }
 
-  get hasFailedOnFrozen(): boolean {
-    return this.#machine !== undefined && kindOf(this.#machine).hasFailedOnFrozen;
+  get warning(): string | null {
+    return (this.#machine && kindOf(this.#machine).warning) ?? null;
   }
 
   /** See `StateMachine.since`. */

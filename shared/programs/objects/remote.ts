@@ -1,6 +1,6 @@
 import type { Command } from "../../replica/state-machine/command.ts";
-import { runnerOf } from "../../replica/state-machine/kind.ts";
 import type { StateMachine } from "../../replica/state-machine/state-machine.ts";
+import { runnerOf } from "../runner-of.ts";
 
 /**
  * Marks a definition with `remote: true`, and its state machines. `Symbol.for` makes the key match even if a program loads

@@ -1,10 +1,11 @@
 import { RaftLiteError } from "../../errors.ts";
-import type { NodeApi } from "../../node/api.ts";
 import { isRefusal, refusalError } from "../../protocol/refusal.ts";
-import type { RequestOptions } from "../../replica/requests.ts";
-import { runnerOf } from "../../replica/state-machine/kind.ts";
+import type { CommandOutcome } from "../../replica/requests.ts";
+import type { Command } from "../../replica/state-machine/command.ts";
 import type { StateMachine } from "../../replica/state-machine/state-machine.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
+import { runnerOf } from "../runner-of.ts";
+import type { CommandRunner } from "./command-runner.ts";
 import { STORE_MIGRATIONS } from "./command-runner.ts";
 
 /**
@@ -22,13 +23,15 @@ export function mustStoreMigrations(machine: StateMachine): boolean {
  * leader's program lacks a migration.
  */
 export async function storeMigrations(
-  node: NodeApi,
-  machine: StateMachine,
-  options: RequestOptions,
+  runner: CommandRunner,
+  execute: (command: Command) => Promise<CommandOutcome>,
 ): Promise<void> {
-  const { result } = await node.execute(TEXT_SCHEMA, new TextEncoder().encode(STORE_MIGRATIONS), options);
+  const { result } = await execute({
+    schema: TEXT_SCHEMA,
+    bytes: new TextEncoder().encode(STORE_MIGRATIONS),
+  });
   // Check the state before the result, because another command may have stored the migrations in the meantime.
-  if (!mustStoreMigrations(machine)) return;
+  if (!runner.migrationsVary()) return;
   if (isRefusal(result)) throw refusalError(result);
   // The command succeeded, but a migration is still pending here, so the leader's program does not have it.
   const message =

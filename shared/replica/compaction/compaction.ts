@@ -1,19 +1,34 @@
-import type { Peers } from "../../node/peers.ts";
 import { CLUSTER_VERSION_WITH_SNAPSHOTS, FIRST_CLUSTER_VERSION } from "../../raft/cluster-version.ts";
+import type { Raft } from "../../raft/raft.ts";
 import type { LogIndex } from "../../raft/types.ts";
+import type { LogStore } from "../../storage/log-store.ts";
 import type { NeededEntries } from "../../storage/log-sweep.ts";
 import type { CompactionLimits } from "../defaults.ts";
 import { DEFAULT_COMPACTION } from "../defaults.ts";
-import type { Uses } from "../node-context.ts";
+import type { DiskQuota } from "../disk/disk-quota.ts";
+import type { Lifecycle } from "../hibernation.ts";
+import type { LogTail } from "../log/log-tail.ts";
+import type { PeerFacts } from "../neighbors.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Clock } from "../ports.ts";
 import type { Backups } from "../snapshots/backups.ts";
 import type { SnapshotSender } from "../snapshots/snapshot-sender.ts";
+import type { Applier } from "../state-machine/applier.ts";
+import type { Turns } from "../turns.ts";
 import { LogRetention } from "./log-retention.ts";
 import { RoundPace } from "./round-pace.ts";
 
-type CompactionContext = Uses<
-  "applier" | "clock" | "diskQuota" | "lifecycle" | "log" | "options" | "raft" | "schedule" | "tail"
->;
-type CompactionPeers = Pick<Peers, "canReach">;
+interface CompactionParts {
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly diskQuota: DiskQuota;
+  readonly lifecycle: Lifecycle;
+  readonly log: LogStore;
+  readonly options: ReplicaOptions;
+  readonly raft: Raft;
+  readonly tail: LogTail;
+  readonly turns: Turns;
+}
 
 /**
  * Makes compaction rarer in a store with many keys, because each round scans all keys. For every this many steps of the last
@@ -77,8 +92,8 @@ const IDLE: CompactionPhase = { name: "idle" };
  * with each write; the state machine drops its records of removed entries; free space is returned.
  */
 export class Compaction {
-  readonly #context: CompactionContext;
-  readonly #peers: CompactionPeers;
+  readonly #parts: CompactionParts;
+  readonly #peerFacts: PeerFacts;
   readonly #snapshotSender: SnapshotSender;
   readonly #backups: Backups;
   readonly #limits: CompactionLimits;
@@ -117,27 +132,27 @@ export class Compaction {
   #unfinished: LogIndex | null = null;
 
   constructor(
-    context: CompactionContext,
-    peers: CompactionPeers,
+    parts: CompactionParts,
+    peerFacts: PeerFacts,
     snapshotSender: SnapshotSender,
     backups: Backups,
   ) {
-    this.#context = context;
-    this.#peers = peers;
+    this.#parts = parts;
+    this.#peerFacts = peerFacts;
     this.#snapshotSender = snapshotSender;
     this.#backups = backups;
-    this.#limits = { ...DEFAULT_COMPACTION, ...context.options.compaction };
-    this.#retention = new LogRetention(context, peers, snapshotSender, this.#limits);
-    this.#pace = new RoundPace(context);
+    this.#limits = { ...DEFAULT_COMPACTION, ...parts.options.compaction };
+    this.#retention = new LogRetention(parts, peerFacts, snapshotSender, this.#limits);
+    this.#pace = new RoundPace(parts);
     // The count of deleted bytes, which triggers compaction, is lost in a restart. So plan one round at startup, in case
     // much was deleted just before. Skip it if the node was quiesced, because it had then finished compacting.
-    const hadFinished = context.raft.quiet && (!context.lifecycle.defersFlush || context.log.isSettled);
-    if (this.hasMuchData && !hadFinished && "reclaimer" in context.options.stateMachine) this.#unfinished = 0;
+    const hadFinished = parts.raft.quiet && (!parts.lifecycle.defersFlush || parts.log.isSettled);
+    if (this.hasMuchData && !hadFinished && "reclaimer" in parts.options.stateMachine) this.#unfinished = 0;
   }
 
   /** Whether the node holds so much data that compacting after a deletion can be worthwhile. */
   get hasMuchData(): boolean {
-    const { log } = this.#context;
+    const { log } = this.#parts;
     return log.start.bytes + log.bytes >= FREED_SHARE_OF_MIN_BYTES * this.#limits.leastBytes;
   }
 
@@ -168,7 +183,7 @@ export class Compaction {
   poll(now: number): void {
     this.#retention.poll(now);
     if (this.#snapshotSender.areRead && (this.#logPresses || this.#isMuchFreed)) {
-      this.#snapshotSender.endIdle(now, (follower) => this.#peers.canReach(follower));
+      this.#snapshotSender.endIdle(now, (follower) => this.#peerFacts.canReach(follower));
     }
     if (!this.isIdle) this.#continueRound(now);
     if (this.#phase.name !== "idle" || !this.#mayBegin) return;
@@ -178,21 +193,21 @@ export class Compaction {
 
   #continueRound(now: number): void {
     // A space round must wait for this round, so hurry.
-    if (this.#logPresses || this.#isMuchFreed || this.#context.diskQuota.isFull) this.#pace.end();
+    if (this.#logPresses || this.#isMuchFreed || this.#parts.diskQuota.isFull) this.#pace.end();
     this.#pace.poll(now);
     const phase = this.#phase;
     if (phase.name === "search" && !this.#pace.isResting) this.#pace.step(() => this.#search(phase.steps));
   }
 
   get #mayBegin(): boolean {
-    const { log, raft, applier } = this.#context;
+    const { log, raft, applier } = this.#parts;
     if (log.applied < this.#notBefore || this.#areCopiesRead || applier.problem !== null) return false;
     const clusterVersion = raft.configuration?.level ?? FIRST_CLUSTER_VERSION;
     return clusterVersion >= CLUSTER_VERSION_WITH_SNAPSHOTS && raft.configurationIndex <= log.applied;
   }
 
   #cause(now: number): CompactionCause | null {
-    const { log, raft, diskQuota, applier } = this.#context;
+    const { log, raft, diskQuota, applier } = this.#parts;
     const { applied, pauseUntil } = this.#forSpace;
     const hasChanged = log.applied > applied;
     // A quiesced node skips the pause between rounds, because it has no timer to end the pause.
@@ -216,7 +231,7 @@ export class Compaction {
   }
 
   get #hasGrown(): boolean {
-    const { start, bytes, applied } = this.#context.log;
+    const { start, bytes, applied } = this.#parts.log;
     const { leastEntries, leastBytes, keptEntries, keptBytes } = this.#limits;
     const forSearch = (leastEntries * this.#searchSteps) / STEPS_PER_MIN_ENTRIES;
     return (
@@ -226,12 +241,12 @@ export class Compaction {
   }
 
   get #logPresses(): boolean {
-    const { log, diskQuota } = this.#context;
+    const { log, diskQuota } = this.#parts;
     return log.bytes >= LOG_SHARE_OF_LEFT * diskQuota.left && log.bytes >= LOG_SHARE_OF_DATABASE * this.#used;
   }
 
   get #isMuchFreed(): boolean {
-    const freed = this.#context.options.stateMachine.reclaimer?.freedBytes ?? 0;
+    const freed = this.#parts.options.stateMachine.reclaimer?.freedBytes ?? 0;
     return (
       freed >= FREED_SHARE_OF_MIN_BYTES * this.#limits.leastBytes &&
       freed >= FREED_SHARE_OF_DATABASE * this.#used
@@ -239,13 +254,13 @@ export class Compaction {
   }
 
   get #used(): number {
-    const { log, diskQuota } = this.#context;
+    const { log, diskQuota } = this.#parts;
     return diskQuota.space?.used ?? log.start.bytes + log.bytes;
   }
 
   /** Returns the last index that compaction may remove to free space. Followers or the next restart need the later entries. */
   #heldFrom(now: number): LogIndex {
-    const { applier, options } = this.#context;
+    const { applier, options } = this.#parts;
     return Math.min(
       this.#retention.limit(now, true),
       options.stateMachine.volatile ? applier.replayFrom : applier.applied,
@@ -254,14 +269,14 @@ export class Compaction {
 
   /** The last entry that a round may remove now. */
   #removable(cause: CompactionCause, now: number): LogIndex {
-    const { log, applier } = this.#context;
+    const { log, applier } = this.#parts;
     const held = Math.min(this.#retention.limit(now, cause === "space"), applier.replayFrom);
     return held <= log.start.index ? log.start.index : Math.min(held, this.#beforeNewest(cause));
   }
 
   /** Returns the last index before the newest entries, which a round always keeps. */
   #beforeNewest(cause: CompactionCause): LogIndex {
-    const { log, diskQuota } = this.#context;
+    const { log, diskQuota } = this.#parts;
     const { keptEntries, keptBytes } = this.#limits;
     const bytes = cause === "growth" ? keptBytes : KEPT_SHARE * Math.min(keptBytes, diskQuota.left);
     let kept = Math.min(keptEntries, log.applied - log.start.index);
@@ -275,7 +290,7 @@ export class Compaction {
   }
 
   #writeStep(): void {
-    const { log, applier, options, clock } = this.#context;
+    const { log, applier, options, clock } = this.#parts;
     const phase = this.#phase;
     switch (phase.name) {
       case "due":
@@ -302,7 +317,7 @@ export class Compaction {
   }
 
   #beginRelease(): void {
-    const { log, options, clock, diskQuota, applier } = this.#context;
+    const { log, options, clock, diskQuota, applier } = this.#parts;
     const { reclaimer } = options.stateMachine;
     // A state machine that lives in memory has a stored copy of its state, which still includes deleted data. Replace that
     // copy to free space, but only if the disk can hold the new copy in the write-ahead log meanwhile.
@@ -313,7 +328,7 @@ export class Compaction {
   }
 
   #endRelease(): void {
-    const { diskQuota, options, clock } = this.#context;
+    const { diskQuota, options, clock } = this.#parts;
     // End the round if it would free too little. The size of a deleted key prefix is known only now that its keys have been
     // released.
     if (!this.#isMuchFreed && !this.#logPresses && !diskQuota.isFull && this.#unfinished === null) {
@@ -327,7 +342,7 @@ export class Compaction {
   }
 
   #beginSearch(upTo: LogIndex): void {
-    const { log, applier, raft, clock } = this.#context;
+    const { log, applier, raft, clock } = this.#parts;
     const steps = applier.neededEntries(upTo);
     if (steps === null) this.#notBefore = log.applied + 1 + Math.floor((log.applied - log.start.index) / 8);
     if (steps === null || upTo === 0) {
@@ -346,7 +361,7 @@ export class Compaction {
   #search(steps: Generator<void, NeededEntries>): void {
     const next = steps.next();
     this.#searchSteps++;
-    this.#context.schedule();
+    this.#parts.turns.schedule();
     if (!next.done) return;
     if (next.value.hasMoreSparse) this.#unfinished ??= 0;
     this.#phase = { name: "sweep", needed: next.value, reached: 0 };
@@ -361,10 +376,10 @@ export class Compaction {
   #end(): void {
     this.#phase = IDLE;
     this.#pace.end();
-    this.#context.diskQuota.pollSoon();
+    this.#parts.diskQuota.pollSoon();
     const forSpace = this.#forSpace;
     if (forSpace.pauseUntil < Number.POSITIVE_INFINITY) return;
-    const now = this.#context.clock.now();
+    const now = this.#parts.clock.now();
     const pauseMs = Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (now - forSpace.begunAt)));
     forSpace.pauseUntil = now + pauseMs;
   }
@@ -376,6 +391,6 @@ export class Compaction {
 
   /** The last index that may be removed now. Later entries may still be needed by a reader that is listing the log. */
   get #sweepLimit(): LogIndex {
-    return Math.min(this.#upTo, this.#context.tail.firstListed - 1);
+    return Math.min(this.#upTo, this.#parts.tail.firstListed - 1);
   }
 }

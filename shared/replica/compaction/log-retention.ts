@@ -1,11 +1,14 @@
-import type { Peers } from "../../node/peers.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
+import type { LogStore } from "../../storage/log-store.ts";
+import type { RaftReader } from "../core.ts";
 import type { CompactionLimits } from "../defaults.ts";
-import type { Uses } from "../node-context.ts";
+import type { PeerFacts } from "../neighbors.ts";
 import type { SnapshotSender } from "../snapshots/snapshot-sender.ts";
 
-type RetentionContext = Uses<"log" | "raft">;
-type RetentionPeers = Pick<Peers, "canReach">;
+interface RetentionParts {
+  readonly log: LogStore;
+  readonly raft: RaftReader;
+}
 
 const POLL_EVERY_MS = 1000;
 /**
@@ -16,8 +19,8 @@ const STUCK_MS = 30_000;
 
 /** Decides how much of its log a leader keeps for lagging followers. A follower that needs older entries gets a snapshot. */
 export class LogRetention {
-  readonly #context: RetentionContext;
-  readonly #peers: RetentionPeers;
+  readonly #parts: RetentionParts;
+  readonly #peerFacts: PeerFacts;
   readonly #snapshotSender: SnapshotSender;
   readonly #limits: CompactionLimits;
   /**
@@ -28,13 +31,13 @@ export class LogRetention {
   #polledAt = Number.NEGATIVE_INFINITY;
 
   constructor(
-    context: RetentionContext,
-    peers: RetentionPeers,
+    parts: RetentionParts,
+    peerFacts: PeerFacts,
     snapshotSender: SnapshotSender,
     limits: CompactionLimits,
   ) {
-    this.#context = context;
-    this.#peers = peers;
+    this.#parts = parts;
+    this.#peerFacts = peerFacts;
     this.#snapshotSender = snapshotSender;
     this.#limits = limits;
   }
@@ -45,7 +48,7 @@ export class LogRetention {
   }
 
   #refresh(now: number): void {
-    const { raft, log } = this.#context;
+    const { raft, log } = this.#parts;
     this.#polledAt = now;
     const before = this.#progress;
     this.#progress = new Map();
@@ -64,14 +67,14 @@ export class LogRetention {
    * space is needed (`wantsSpace`), or if the leader is quiesced and so has no timer to end that wait.
    */
   limit(now: number, wantsSpace: boolean): LogIndex {
-    const { log, raft } = this.#context;
+    const { log, raft } = this.#parts;
     this.#refresh(now);
     let held = Number.POSITIVE_INFINITY;
     for (const { id, matchIndex, contactMs } of raft.view().peers) {
       const { last, at } = this.#progress.get(id)!;
       if (contactMs === null || last < log.start.index || now - at >= this.#limits.followerPatienceMs)
         continue;
-      const answers = contactMs < raft.electionTimeoutMs() && this.#peers.canReach(id);
+      const answers = contactMs < raft.electionTimeoutMs() && this.#peerFacts.canReach(id);
       const isCatchingUp = now - at < STUCK_MS && (answers || last > matchIndex);
       if (isCatchingUp || !(wantsSpace || raft.quiet)) held = Math.min(held, last);
     }

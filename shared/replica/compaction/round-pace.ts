@@ -1,6 +1,16 @@
-import type { Uses } from "../node-context.ts";
+import type { LogStore } from "../../storage/log-store.ts";
+import type { RaftReader } from "../core.ts";
+import type { DiskQuota } from "../disk/disk-quota.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Clock } from "../ports.ts";
 
-type PaceContext = Uses<"clock" | "diskQuota" | "log" | "options" | "raft">;
+interface PaceParts {
+  readonly clock: Clock;
+  readonly diskQuota: DiskQuota;
+  readonly log: LogStore;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+}
 
 /** After each step, a round rests this many times as long as the step took, but at most `MAX_REST_MS`. */
 const REST_FACTOR = 10;
@@ -22,15 +32,15 @@ const MIN_FREE_FACTOR = 8;
 export class RoundPace {
   /** The end of the current rest, as of the last `poll`. Infinity if the round is not resting. */
   deadline: number = Number.POSITIVE_INFINITY;
-  readonly #context: PaceContext;
+  readonly #parts: PaceParts;
   #allowance = 0;
   /** The log's size at the start of the round, minus what the round has compacted. */
   #oldBytes = 0;
   #stepEndedAt = 0;
   #restMs = 0;
 
-  constructor(context: PaceContext) {
-    this.#context = context;
+  constructor(parts: PaceParts) {
+    this.#parts = parts;
   }
 
   get isResting(): boolean {
@@ -39,7 +49,7 @@ export class RoundPace {
 
   /** Lets the round that begins now rest. A Durable Object never does, because its time awake is billed. */
   begin(): void {
-    const { log, diskQuota, options } = this.#context;
+    const { log, diskQuota, options } = this.#parts;
     const bytes = log.start.bytes + log.bytes;
     if (options.isDurableObject !== undefined || diskQuota.left < MIN_FREE_FACTOR * bytes) return;
     this.#allowance = GROWTH_SHARE * bytes;
@@ -53,7 +63,7 @@ export class RoundPace {
   }
 
   step(work: () => void): void {
-    const { clock, log, options } = this.#context;
+    const { clock, log, options } = this.#parts;
     const [startedAt, bytes] = [clock.now(), log.bytes];
     work();
     this.#oldBytes -= bytes - log.bytes;
@@ -64,7 +74,7 @@ export class RoundPace {
 
   /** Decides whether the round rests in this turn. A quiesced node has no requests to yield to. */
   poll(now: number): void {
-    const { log, raft } = this.#context;
+    const { log, raft } = this.#parts;
     const grown = Math.max(0, log.bytes - this.#oldBytes);
     const unused = grown < this.#allowance && !raft.quiet ? 1 - grown / this.#allowance : 0;
     const restsUntil = this.#stepEndedAt + unused * this.#restMs;

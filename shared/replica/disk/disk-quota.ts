@@ -31,10 +31,11 @@ export function lackingSpaceText(bytes: number): string {
  * because afterwards the command can no longer be rejected.
  */
 export class DiskQuota {
+  /** When the next measurement is due. */
+  pollAt: number = Number.NEGATIVE_INFINITY;
   /** The bytes that the file system lacks for the snapshot that this node needs (snapshots/snapshot-receiver.ts). */
   lackingForSnapshot = 0;
   readonly #readSpace: (() => DiskSpace) | undefined;
-  #polledAt = Number.NEGATIVE_INFINITY;
   #space: DiskSpace | null = null;
   #reserve = 0;
   /** How many bytes still fit: for commands that write values, and for deletions. */
@@ -94,8 +95,9 @@ export class DiskQuota {
    * estimated as the previous size or `logBytes`, whichever is more.
    */
   poll(now: number, logBytes: number | null = null): void {
-    if (this.#readSpace === undefined || now < this.#polledAt + POLL_EVERY_MS) return;
-    this.#polledAt = now;
+    if (now < this.pollAt) return;
+    this.pollAt = now + POLL_EVERY_MS;
+    if (this.#readSpace === undefined) return;
     const space = this.#readSpace();
     const own = logBytes === null ? space.used : Math.max(logBytes, this.#space?.used ?? 0);
     this.#space = { ...space, used: Math.min(space.used, own) };
@@ -128,7 +130,7 @@ export class DiskQuota {
 
   /** Makes the next `poll` read the disk space, because much was written or freed. */
   pollSoon(): void {
-    this.#polledAt = Number.NEGATIVE_INFINITY;
+    this.pollAt = Number.NEGATIVE_INFINITY;
   }
 
   /** Reserves the space for a command that will be written. */

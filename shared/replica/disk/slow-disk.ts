@@ -1,13 +1,12 @@
-import type { NodeOptions } from "../../membership/node-options.ts";
-import type { Raft } from "../../raft/raft.ts";
+import type { RaftReader } from "../core.ts";
 import type { NodeReporter } from "../observe/node-reporter.ts";
+import type { ReplicaOptions } from "../options.ts";
 import type { Clock } from "../ports.ts";
 
-/** The fields of `NodeContext` that `SlowDisk` uses. */
-interface SlowDiskContext {
-  readonly options: NodeOptions;
+interface SlowDiskParts {
+  readonly options: ReplicaOptions;
   readonly clock: Clock;
-  readonly raft: Raft;
+  readonly raft: RaftReader;
   readonly reporter: NodeReporter;
 }
 
@@ -23,29 +22,28 @@ const LOG_INTERVAL_MS = 60_000;
 
 /** Distinguishes a slow disk from a stalled disk, and reports syncs that take longer than an election timeout. */
 export class SlowDisk {
-  readonly #context: SlowDiskContext;
-  readonly #syncStartedAt: () => number | null;
+  /** Returns the start time of the write in flight, or null if there is none. Set by the replica. */
+  syncStartedAt: () => number | null = () => null;
+  readonly #parts: SlowDiskParts;
   /** The durations of the newest syncs, oldest first. */
   readonly #syncsMs: number[] = [];
   #syncedAt = Number.NEGATIVE_INFINITY;
   #loggedAt = Number.NEGATIVE_INFINITY;
 
-  /** `syncStartedAt` returns the start time of the write in flight, or null if there is none. */
-  constructor(context: SlowDiskContext, syncStartedAt: () => number | null) {
-    this.#context = context;
-    this.#syncStartedAt = syncStartedAt;
+  constructor(parts: SlowDiskParts) {
+    this.#parts = parts;
   }
 
   /** Records the duration of a sync that has just ended, and logs a rate-limited warning if it was slow. */
   recordSync(startedAt: number): void {
-    const now = this.#context.clock.now();
+    const now = this.#parts.clock.now();
     const ms = now - startedAt;
     if (this.#syncsMs.push(ms) > KEPT_SYNCS) this.#syncsMs.shift();
     this.#syncedAt = now;
     if (ms <= this.#timeoutMs || now < this.#loggedAt + LOG_INTERVAL_MS) return;
     this.#loggedAt = now;
     const message = `Warning: ${this.#text(`took ${seconds(ms)}`)}`;
-    this.#context.reporter.report({ type: "notice", message });
+    this.#parts.reporter.report({ type: "notice", message });
   }
 
   /**
@@ -55,20 +53,20 @@ export class SlowDisk {
    */
   get stallMs(): number {
     const timeoutMs = this.#timeoutMs;
-    if (this.#context.raft.role !== "Leader") return timeoutMs;
+    if (this.#parts.raft.role !== "Leader") return timeoutMs;
     const usualMs = Math.max(...this.#syncsMs);
     return usualMs > timeoutMs ? Math.min(STALL_FACTOR * usualMs, MAX_STALL_TIMEOUTS * timeoutMs) : timeoutMs;
   }
 
   /** How long the sync in flight has taken so far; 0 if there is none. */
   get waitedMs(): number {
-    const now = this.#context.clock.now();
-    return now - (this.#syncStartedAt() ?? now);
+    const now = this.#parts.clock.now();
+    return now - (this.syncStartedAt() ?? now);
   }
 
   /** A one-line warning if the last sync, or the sync in flight, has exceeded the minimum election timeout; otherwise null. */
   get problem(): string | null {
-    const now = this.#context.clock.now();
+    const now = this.#parts.clock.now();
     const lastMs = now - this.#syncedAt <= SHOWN_MS ? (this.#syncsMs.at(-1) ?? 0) : 0;
     const { waitedMs } = this;
     if (Math.max(lastMs, waitedMs) <= this.#timeoutMs) return null;
@@ -78,11 +76,11 @@ export class SlowDisk {
   }
 
   get #timeoutMs(): number {
-    return this.#context.options.timings.electionTimeoutMinMs;
+    return this.#parts.options.timings.electionTimeoutMinMs;
   }
 
   #text(duration: string): string {
-    const { options } = this.#context;
+    const { options } = this.#parts;
     const fact = `the disk of node ${options.id} is slow: a sync ${duration}, and the shortest election timeout is ${seconds(this.#timeoutMs)}`;
     // A Durable Object gets no advice: it has no command-line flags, and the platform provides its disk.
     return options.isDurableObject

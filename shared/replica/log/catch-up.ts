@@ -1,21 +1,20 @@
 import { findNode } from "../../raft/configuration.ts";
-import type { Raft } from "../../raft/raft.ts";
-import type { AppendEntries, LogIndex, NodeId, RaftView, Term } from "../../raft/types.ts";
+import type { AppendEntries, LogIndex, NodeId, Term } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log-store.ts";
+import type { RaftReader } from "../core.ts";
+import type { DurableView } from "../durable-view.ts";
 import type { Clock } from "../ports.ts";
 import { CommitHistory } from "./commit-history.ts";
 import type { LogTail } from "./log-tail.ts";
 
-/** The fields of `NodeContext` that `CatchUp` uses. */
-interface CatchUpContext {
+interface CatchUpParts {
   readonly id: NodeId;
   readonly clock: Clock;
   readonly log: LogStore;
   readonly tail: LogTail;
-  readonly raft: Raft;
-  readonly view: RaftView;
+  readonly raft: RaftReader;
+  readonly durable: DurableView;
   readonly applier: { readonly applied: LogIndex };
-  readonly maxElectionTimeoutMs: number;
 }
 
 /**
@@ -25,7 +24,7 @@ interface CatchUpContext {
  * follower's log.
  */
 export class CatchUp {
-  readonly #context: CatchUpContext;
+  readonly #parts: CatchUpParts;
   readonly #history: CommitHistory;
   readonly #lastIndexAtStart: LogIndex;
   readonly #commitAtStart: LogIndex;
@@ -38,22 +37,24 @@ export class CatchUp {
   /** No client's command has reached the state, and the cluster was not restored from a backup. */
   #isEmpty = true;
 
-  constructor(context: CatchUpContext) {
-    this.#context = context;
-    this.#lastIndexAtStart = context.log.lastIndex;
-    this.#commitAtStart = context.view.commitIndex;
+  constructor(parts: CatchUpParts) {
+    this.#parts = parts;
+    this.#lastIndexAtStart = parts.log.lastIndex;
+    this.#commitAtStart = parts.durable.view.commitIndex;
     this.#history = new CommitHistory(this.#commitAtStart);
   }
 
   /** This node's commit index one election timeout ago. */
   get pastCommit(): LogIndex {
-    const { clock, maxElectionTimeoutMs } = this.#context;
+    const { clock, raft } = this.#parts;
+    const maxElectionTimeoutMs = raft.maxElectionTimeoutMs();
     return this.#history.before(clock.now(), maxElectionTimeoutMs);
   }
 
   /** The index that this node should have applied by now. null: the leader has not reported it yet. */
   get dueIndex(): LogIndex | null {
-    const { raft, view } = this.#context;
+    const { raft } = this.#parts;
+    const { view } = this.#parts.durable;
     const announcedDue = raft.role === "Leader" ? 0 : this.#announcedDue;
     // A node normally has one election timeout to apply a committed entry before it counts as behind. Entries that were in
     // its log before the restart get no such grace period, even if it has only just learned that they are committed.
@@ -63,7 +64,7 @@ export class CatchUp {
 
   /** Why this node has not caught up; null when it has. */
   get problem(): string | null {
-    const { raft, applier } = this.#context;
+    const { raft, applier } = this.#parts;
     if (raft.snapshotFrom !== null) return `it is receiving a snapshot from leader ${raft.snapshotFrom}`;
     const { dueIndex } = this;
     if (dueIndex === null) return "it has not received the leader's commit index yet";
@@ -74,7 +75,8 @@ export class CatchUp {
 
   /** Whether entries up to `dueIndex` are still missing from the log. Such a follower cannot acknowledge new entries. */
   get lacksEntries(): boolean {
-    const { raft, view } = this.#context;
+    const { raft } = this.#parts;
+    const { view } = this.#parts.durable;
     return raft.snapshotFrom !== null || (this.dueIndex ?? 0) > view.lastIndex;
   }
 
@@ -83,7 +85,7 @@ export class CatchUp {
    * started.
    */
   get behindMs(): number {
-    const { raft, applier, clock } = this.#context;
+    const { raft, applier, clock } = this.#parts;
     if (raft.snapshotFrom === null && (this.dueIndex ?? 0) <= applier.applied) return 0;
     return clock.now() - (this.#caughtUpAt ?? Number.NEGATIVE_INFINITY);
   }
@@ -98,7 +100,7 @@ export class CatchUp {
    */
   get hasData(): boolean {
     if (this.#isTakenIn && !this.#isEmpty) return true;
-    const { id, log, raft } = this.#context;
+    const { id, log, raft } = this.#parts;
     const reached = this.#reached;
     const { dueIndex } = this;
     const isBehind = raft.snapshotFrom !== null || reached < (dueIndex ?? 0);
@@ -113,12 +115,14 @@ export class CatchUp {
 
   /** The highest index applied by this incarnation or an earlier one. */
   get #reached(): LogIndex {
-    return Math.max(this.#context.applier.applied, this.#commitAtStart);
+    return Math.max(this.#parts.applier.applied, this.#commitAtStart);
   }
 
   /** Records the commit index and whether this node has caught up. Call it in every loop turn, after entries were applied. */
   poll(now: number): void {
-    const { log, tail, view, raft, applier, maxElectionTimeoutMs } = this.#context;
+    const { log, tail, raft, applier } = this.#parts;
+    const { view } = this.#parts.durable;
+    const maxElectionTimeoutMs = raft.maxElectionTimeoutMs();
     this.#isEmpty &&= log.firstIndex === 1 && tail.commandIndexAfter(this.#reached) === 0;
     this.#history.record(view.commitIndex, now, maxElectionTimeoutMs);
     const dueIndex = this.dueIndex ?? Number.POSITIVE_INFINITY;
@@ -127,7 +131,8 @@ export class CatchUp {
 
   /** Records the leader's commit progress from an AppendEntries that the Raft instance has already handled. */
   recordAppend({ from, term, pastCommit, leaderCommit }: AppendEntries, now: number): void {
-    const { raft, maxElectionTimeoutMs } = this.#context;
+    const { raft } = this.#parts;
+    const maxElectionTimeoutMs = raft.maxElectionTimeoutMs();
     if (from !== raft.leader || term !== raft.term) return;
     if (term !== this.#heard.term || now - this.#heard.at > maxElectionTimeoutMs) this.#announcedDue = null;
     this.#heard = { term, at: now };

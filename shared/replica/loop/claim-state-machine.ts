@@ -1,6 +1,8 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { Uses } from "../node-context.ts";
+import type { LogStore } from "../../storage/log-store.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Applier } from "../state-machine/applier.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 
 /**
@@ -8,14 +10,19 @@ import type { StateMachine } from "../state-machine/state-machine.ts";
  * memory. Only a start that failed before its node ran leaves the instance to the next attempt.
  */
 
-type ClaimContext = Uses<"applier" | "id" | "log" | "options">;
+interface ClaimParts {
+  readonly applier: Applier;
+  readonly id: NodeId;
+  readonly log: LogStore;
+  readonly options: ReplicaOptions;
+}
 
 interface Claim {
   /** Identifies the node across its restarts from snapshots. */
   readonly node: object;
   readonly id: NodeId;
-  /** The node's context, until the node runs. */
-  opening: ClaimContext | null;
+  /** The node's state, until the node runs. */
+  opening: ClaimParts | null;
   hasFailed: boolean;
 }
 
@@ -28,28 +35,28 @@ export function checkUnclaimed(stateMachine: StateMachine, node?: object): void 
 }
 
 /** Reserves the state machine for `node`, which opens it next. Throws `bad-state-machine`. */
-export function claimStateMachine(context: ClaimContext, node: object): void {
-  const { stateMachine } = context.options;
+export function claimStateMachine(parts: ClaimParts, node: object): void {
+  const { stateMachine } = parts.options;
   checkUnclaimed(stateMachine, node);
   const earlier = claims.get(stateMachine);
   if (earlier?.node === node) return;
-  if (earlier?.opening) discardLoaded(earlier.opening, context);
-  claims.set(stateMachine, { node, id: context.id, opening: context, hasFailed: false });
+  if (earlier?.opening) discardLoaded(earlier.opening, parts);
+  claims.set(stateMachine, { node, id: parts.id, opening: parts, hasFailed: false });
 }
 
 /**
  * Records how a start has ended. If the node runs, no other node can ever use the instance. Does nothing after a restart
  * from a snapshot.
  */
-export function settleClaim(context: ClaimContext, outcome: "runs" | "failed"): void {
-  const claim = claims.get(context.options.stateMachine);
-  if (claim?.opening !== context) return;
+export function settleClaim(parts: ClaimParts, outcome: "runs" | "failed"): void {
+  const claim = claims.get(parts.options.stateMachine);
+  if (claim?.opening !== parts) return;
   claim.hasFailed = outcome === "failed";
   if (outcome === "runs") claim.opening = null;
 }
 
 /** Discards the state that a failed start has loaded. Throws if opening the instance again would not replace that state. */
-function discardLoaded(failed: ClaimContext, { options, log }: ClaimContext): void {
+function discardLoaded(failed: ClaimParts, { options, log }: ClaimParts): void {
   const { stateMachine, storage } = options;
   const { applied, replayFrom } = failed.applier;
   if (applied > Math.max(replayFrom, failed.log.firstIndex - 1)) throw usedError(failed.id);

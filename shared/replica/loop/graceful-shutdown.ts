@@ -1,10 +1,21 @@
+import type { RaftReader } from "../core.ts";
 import type { GroupCommit } from "../disk/group-commit.ts";
-import type { Uses } from "../node-context.ts";
-import type { ClientRequests } from "../writes/client-requests.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Clock } from "../ports.ts";
+import type { Reads } from "../reads/reads.ts";
+import type { EventHandlers, Service, Services } from "../services.ts";
+import type { Applier } from "../state-machine/applier.ts";
+import type { Turns } from "../turns.ts";
 
-type ShutdownContext = Uses<
-  "applier" | "clock" | "enqueue" | "isRunning" | "options" | "raft" | "schedule" | "wake"
->;
+interface ShutdownParts {
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+  readonly reads: Reads;
+  readonly services: Services;
+  readonly turns: Turns;
+}
 
 /** How long a node waits for acknowledged commands before it stores its state. */
 const CATCH_UP_MS = 300;
@@ -20,32 +31,23 @@ const LAST_WRITE_MS = 1000;
 const SHUTDOWN_MS = 1650;
 
 /** The steps of a graceful shutdown. Each waits until its condition holds after a turn, or until it times out. */
-export class GracefulShutdown {
-  readonly #context: ShutdownContext;
-  readonly #clients: Pick<ClientRequests, "read" | "waiting">;
+export class GracefulShutdown implements Service {
+  /** When the current step times out. */
+  dueAt: number = Number.POSITIVE_INFINITY;
+  readonly on: EventHandlers = { turnEnd: () => this.recheck() };
+  readonly #parts: ShutdownParts;
   readonly #groupCommit: GroupCommit;
-  #deadline = Number.POSITIVE_INFINITY;
   /** When all steps time out; null before the first step. */
   #lastDeadline: number | null = null;
   #waiting: (() => void)[] = [];
 
-  constructor(
-    context: ShutdownContext,
-    clients: Pick<ClientRequests, "read" | "waiting">,
-    groupCommit: GroupCommit,
-  ) {
-    this.#context = context;
-    this.#clients = clients;
+  constructor(parts: ShutdownParts, groupCommit: GroupCommit) {
+    this.#parts = parts;
     this.#groupCommit = groupCommit;
   }
 
-  /** When the current step times out. The loop must run a turn then. */
-  get deadline(): number {
-    return this.#deadline;
-  }
-
-  /** Rechecks the conditions. Called after each turn, and when the loop ends. */
-  onTurnEnd(): void {
+  /** Rechecks the current step's condition. Also call it when the loop ends. */
+  recheck(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const resolve of waiting) resolve();
@@ -56,13 +58,13 @@ export class GracefulShutdown {
    * then stays for a heartbeat, so that followers that are stopping too can do the same.
    */
   async catchUp(): Promise<void> {
-    const { applier, options, raft } = this.#context;
+    const { applier, options, raft } = this.#parts;
     let isReading = raft.leader !== null;
     const endRead = (): void => {
       isReading = false;
-      this.#context.schedule();
+      this.#parts.turns.schedule();
     };
-    if (isReading) this.#clients.read({ timeoutMs: CATCH_UP_MS, forward: true }).then(endRead, endRead);
+    if (isReading) void this.#parts.reads.confirmLeader(CATCH_UP_MS).then(endRead);
     await this.#until(CATCH_UP_MS, () => !isReading && !applier.isBehind);
     const stayMs = Math.min(options.timings.heartbeatMs, CATCH_UP_MS);
     await this.#until(stayMs, () => raft.role !== "Leader" || !this.#hasSuccessor());
@@ -73,9 +75,9 @@ export class GracefulShutdown {
    * candidate's election.
    */
   async transferLeadership(): Promise<number> {
-    const { raft, clock } = this.#context;
+    const { raft, clock } = this.#parts;
     if (raft.quiet) await this.#awaitPeerContact();
-    this.#context.enqueue({ type: "transfer" });
+    this.#parts.turns.enqueue({ type: "transfer" });
     const end = clock.now() + TRANSFER_MS;
     await this.#until(TRANSFER_MS, () => raft.role !== "Leader" || !this.#hasSuccessor());
     return raft.role === "Leader" ? 0 : Math.max(0, end - clock.now());
@@ -83,7 +85,7 @@ export class GracefulShutdown {
 
   /** Waits until the pending client requests are answered. They may need `electionMs` more, until a successor leads. */
   drain(electionMs: number): Promise<void> {
-    return this.#until(electionMs + DRAIN_MS, () => this.#clients.waiting === 0);
+    return this.#until(electionMs + DRAIN_MS, () => this.#parts.services.waiting === 0);
   }
 
   /** Waits until the write in flight is durable. */
@@ -93,28 +95,28 @@ export class GracefulShutdown {
 
   /** Wakes a quiesced leader and waits for a peer to respond, because the leader does not know yet which peers are up. */
   async #awaitPeerContact(): Promise<void> {
-    const { raft, options } = this.#context;
-    this.#context.wake();
+    const { raft, options } = this.#parts;
+    this.#parts.turns.wake();
     await this.#until(options.timings.electionTimeoutMinMs / 2, () => !raft.quiet && this.#hasSuccessor());
   }
 
   /** Whether a peer is up that could lead. */
   #hasSuccessor(): boolean {
-    const { raft, options } = this.#context;
+    const { raft, options } = this.#parts;
     const recentMs = options.timings.electionTimeoutMinMs;
     return raft.view().peers.some(({ contactMs }) => contactMs !== null && contactMs < recentMs);
   }
 
   async #until(limitMs: number, isTrue: () => boolean): Promise<void> {
-    const { clock } = this.#context;
+    const { clock } = this.#parts;
     this.#lastDeadline ??= clock.now() + SHUTDOWN_MS;
     const end = Math.min(clock.now() + limitMs, this.#lastDeadline);
-    this.#deadline = end;
+    this.dueAt = end;
     // Schedule only one loop turn, which arms the timer. Scheduling turns inside the `while` would be a busy wait.
-    this.#context.schedule();
-    while (!isTrue() && clock.now() < end && this.#context.isRunning) {
+    this.#parts.turns.schedule();
+    while (!isTrue() && clock.now() < end && this.#parts.turns.isRunning) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
-    this.#deadline = Number.POSITIVE_INFINITY;
+    this.dueAt = Number.POSITIVE_INFINITY;
   }
 }

@@ -1,14 +1,22 @@
-import type { DivergenceDetector } from "../../membership/identity/divergence-detector.ts";
-import type { Peers } from "../../node/peers.ts";
-import type { RpcClient } from "../../peers/rpc-client.ts";
-import type { RpcServer } from "../../peers/rpc-server.ts";
 import type { LogIndex, OutgoingMessage, Persist, Work } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { GroupCommit, QueuedWrite } from "../disk/group-commit.ts";
+import type { SlowDisk } from "../disk/slow-disk.ts";
+import type { CatchUp } from "../log/catch-up.ts";
+import type { LogClock } from "../log/log-clock.ts";
+import type { LogTail } from "../log/log-tail.ts";
 import type { NodeMessage } from "../messages.ts";
-import type { Uses } from "../node-context.ts";
+import type { Members, Outbox, Replies } from "../neighbors.ts";
 
-type PersistAndSendContext = Uses<"catchUp" | "slowDisk" | "tail" | "entryTime">;
+interface PersistAndSendParts {
+  readonly catchUp: CatchUp;
+  readonly logClock: LogClock;
+  readonly members: Members;
+  readonly outbox: Outbox;
+  readonly replies: Replies;
+  readonly slowDisk: SlowDisk;
+  readonly tail: LogTail;
+}
 
 interface Filled {
   readonly first: LogIndex;
@@ -24,11 +32,8 @@ const NOTHING: Filled = { first: 0, last: 0, limit: 0, entries: [] };
  * `Work.sendAfter` (votes, acknowledgements) leaves when the write is durable.
  */
 export class PersistAndSend {
-  readonly #context: PersistAndSendContext;
+  readonly #parts: PersistAndSendParts;
   readonly #groupCommit: GroupCommit;
-  readonly #rpc: RpcClient;
-  readonly #rpcServer: RpcServer;
-  readonly #divergence: DivergenceDetector;
   /** Messages that wait until the write with this number is durable. */
   #waiting: { readonly number: number; readonly messages: readonly NodeMessage[] }[] = [];
   #issued = 0;
@@ -37,16 +42,9 @@ export class PersistAndSend {
   /** The entries of the last message, reused for the next follower that gets the same range. */
   #filled: Filled = NOTHING;
 
-  constructor(
-    context: PersistAndSendContext,
-    groupCommit: GroupCommit,
-    { rpc, rpcServer, divergence }: Peers,
-  ) {
-    this.#context = context;
+  constructor(parts: PersistAndSendParts, groupCommit: GroupCommit) {
+    this.#parts = parts;
     this.#groupCommit = groupCommit;
-    this.#rpc = rpc;
-    this.#rpcServer = rpcServer;
-    this.#divergence = divergence;
   }
 
   /** Number of the newest write that is durable. */
@@ -58,16 +56,17 @@ export class PersistAndSend {
   stage(persist: Persist | null): QueuedWrite | null {
     if (persist === null) return null;
     const { number, hardState, leader, entries } = persist;
-    const { tail, entryTime } = this.#context;
+    const { tail } = this.#parts;
+    const { entryTime } = this.#parts.logClock;
     return { number, hardState, leader, entries: entries.map((entry) => tail.stage(entry, entryTime)) };
   }
 
   /** Queues the write `staged` of one loop turn. Sends the turn's messages, or holds them until that write is durable. */
   dispatch({ send, sendAfter }: Work, staged: QueuedWrite | null): void {
-    const rpc = this.#rpc;
+    const { outbox, replies } = this.#parts;
     // Raft's messages name only index ranges. `#fill` reads those entries now, also for messages that are sent later,
     // because the log may be truncated in between.
-    for (const message of send) rpc.post(this.#fill(message), false);
+    for (const message of send) outbox.post(this.#fill(message), false);
     if (staged) {
       this.#issued = staged.number;
       this.#groupCommit.add(staged);
@@ -77,16 +76,16 @@ export class PersistAndSend {
     if (this.#issued <= this.#durable) {
       // All writes are already durable, so the `sendAfter` messages need not wait. Their write may have completed in this
       // same loop turn, after Raft produced them.
-      for (const message of waiting) rpc.post(message, false);
-      this.#rpcServer.endTurn([], this.#issued);
+      for (const message of waiting) outbox.post(message, false);
+      replies.endTurn([], this.#issued);
       return;
     }
     if (waiting.length > 0) this.#waiting.push({ number: this.#issued, messages: waiting });
-    this.#rpcServer.endTurn(waiting, this.#issued);
+    replies.endTurn(waiting, this.#issued);
   }
 
   #fill(message: OutgoingMessage): NodeMessage {
-    if (message.type !== "AppendEntries") return this.#divergence.withFingerprint(message);
+    if (message.type !== "AppendEntries") return this.#parts.members.withFingerprint(message);
     const { range, upTo, maxBytes, logClusterId, quiesce, snapshot } = message;
     const limit = upTo ? maxBytes : Number.POSITIVE_INFINITY;
     // Avoids spread syntax for speed: this runs for each follower with every batch of commands.
@@ -102,8 +101,8 @@ export class PersistAndSend {
       leaderCommit: message.leaderCommit,
       heartbeatMs: message.heartbeatMs,
       round: message.round,
-      pastCommit: this.#context.catchUp.pastCommit,
-      fingerprint: this.#divergence.fingerprintAt(message.prevLogIndex),
+      pastCommit: this.#parts.catchUp.pastCommit,
+      fingerprint: this.#parts.members.fingerprintAt(message.prevLogIndex),
     };
     const named = logClusterId === undefined ? filled : { ...filled, logClusterId };
     if (snapshot) return { ...named, snapshot };
@@ -115,7 +114,7 @@ export class PersistAndSend {
     if (last < first) return [];
     const filled = this.#filled;
     if (filled.first === first && filled.last === last && filled.limit === limit) return filled.entries;
-    const entries = this.#context.tail.read(first, last, limit);
+    const entries = this.#parts.tail.read(first, last, limit);
     this.#filled = { first, last, limit, entries };
     return entries;
   }
@@ -130,7 +129,7 @@ export class PersistAndSend {
   sendWaiting(): void {
     while ((this.#waiting[0]?.number ?? Number.POSITIVE_INFINITY) <= this.#durable) {
       const { messages } = this.#waiting.shift() as { messages: readonly NodeMessage[] };
-      for (const message of messages) this.#rpc.post(message, true);
+      for (const message of messages) this.#parts.outbox.post(message, true);
     }
   }
 
@@ -142,7 +141,7 @@ export class PersistAndSend {
     const { startedAt } = this.#groupCommit;
     const isCores = this.#issued > this.#durable;
     if (startedAt === null || this.#stallReported || !isCores) return Number.POSITIVE_INFINITY;
-    return startedAt + this.#context.slowDisk.stallMs;
+    return startedAt + this.#parts.slowDisk.stallMs;
   }
 
   /** Whether to report a stall now. Returns true once per stall. */

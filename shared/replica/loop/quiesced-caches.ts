@@ -1,7 +1,20 @@
 import type { LogIndex } from "../../raft/types.ts";
-import type { Uses } from "../node-context.ts";
+import type { RaftReader } from "../core.ts";
+import type { LogTail } from "../log/log-tail.ts";
+import type { Outbox, Replies } from "../neighbors.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Applier } from "../state-machine/applier.ts";
+import type { Turns } from "../turns.ts";
 
-type QuiescedCachesContext = Uses<"applier" | "options" | "raft" | "schedule" | "tail">;
+interface QuiescedCachesParts {
+  readonly applier: Applier;
+  readonly options: ReplicaOptions;
+  readonly outbox: Outbox;
+  readonly raft: RaftReader;
+  readonly replies: Replies;
+  readonly tail: LogTail;
+  readonly turns: Turns;
+}
 
 /** On a quiesced node, the caches are kept for this long between drops, so that consecutive stale reads can reuse them. */
 const KEPT_FOR_READS_MS = 150;
@@ -15,14 +28,12 @@ const KEPT_FOR_READS_MS = 150;
 export class QuiescedCaches {
   /** When the caches are to be dropped. Infinity: no drop is postponed. */
   deadline = Number.POSITIVE_INFINITY;
-  readonly #context: QuiescedCachesContext;
-  readonly #peers: { dropCaches(): void };
+  readonly #parts: QuiescedCachesParts;
   #droppedAt = Number.NEGATIVE_INFINITY;
   #isRead = false;
 
-  constructor(context: QuiescedCachesContext, peers: { dropCaches(): void }) {
-    this.#context = context;
-    this.#peers = peers;
+  constructor(parts: QuiescedCachesParts) {
+    this.#parts = parts;
   }
 
   /**
@@ -30,8 +41,7 @@ export class QuiescedCaches {
    * `needed` must be applied and durable.
    */
   poll(now: number, needed: LogIndex): void {
-    const { raft, options, tail, applier } = this.#context;
-    if (!options.dropsCachesWhenQuiesced) return;
+    const { raft, options, tail, applier } = this.#parts;
     const dueAt = this.#droppedAt + KEPT_FOR_READS_MS;
     const waits = raft.quiet && this.#isRead && now < dueAt;
     this.deadline = waits ? dueAt : Number.POSITIVE_INFINITY;
@@ -41,13 +51,14 @@ export class QuiescedCaches {
     if (!raft.quiet) return;
     tail.evictAll(needed);
     applier.dedup.calls.dropStored();
-    this.#peers.dropCaches();
+    this.#parts.replies.dropCaches();
+    this.#parts.outbox.dropCaches();
     if (applier.applied <= needed) options.stateMachine.dropCaches?.(this.#onRead);
   }
 
   readonly #onRead = (): void => {
-    if (this.#isRead || !this.#context.raft.quiet) return;
+    if (this.#isRead || !this.#parts.raft.quiet) return;
     this.#isRead = true;
-    this.#context.schedule();
+    this.#parts.turns.schedule();
   };
 }

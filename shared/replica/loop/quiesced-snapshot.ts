@@ -1,6 +1,12 @@
-import type { Uses } from "../node-context.ts";
+import type { RaftReader } from "../core.ts";
+import type { Applier } from "../state-machine/applier.ts";
+import type { Turns } from "../turns.ts";
 
-type QuiescedSnapshotContext = Uses<"applier" | "raft" | "schedule">;
+interface QuiescedSnapshotParts {
+  readonly applier: Applier;
+  readonly raft: RaftReader;
+  readonly turns: Turns;
+}
 
 /**
  * How long a node stays quiesced before it takes the snapshot. A group quiesces even between commands that are a fraction of a
@@ -15,20 +21,20 @@ const WAIT_MS = 2000;
 export class QuiescedSnapshot {
   /** When the snapshot is due; Infinity if none is planned. */
   deadline = Number.POSITIVE_INFINITY;
-  readonly #context: QuiescedSnapshotContext;
+  readonly #parts: QuiescedSnapshotParts;
 
-  constructor(context: QuiescedSnapshotContext) {
-    this.#context = context;
+  constructor(parts: QuiescedSnapshotParts) {
+    this.#parts = parts;
   }
 
   /** Call it in each loop turn, after applying entries. */
   poll(now: number): void {
-    const { raft, applier } = this.#context;
+    const { raft, applier } = this.#parts;
     const isNeeded = raft.quiet && applier.hasLongReplay;
     this.deadline = isNeeded ? Math.min(this.deadline, now + WAIT_MS) : Number.POSITIVE_INFINITY;
     if (now < this.deadline) return;
     this.deadline = Number.POSITIVE_INFINITY;
     applier.storeStateSoon();
-    this.#context.schedule();
+    this.#parts.turns.schedule();
   }
 }

@@ -1,14 +1,13 @@
-import type { Raft } from "../../raft/raft.ts";
+import type { RaftReader } from "../core.ts";
 import type { Timings } from "../defaults.ts";
 import { MAX_HEARTBEAT_MS } from "../defaults.ts";
 import type { Clock } from "../ports.ts";
 import type { NodeReporter } from "./node-reporter.ts";
 
-/** The fields of `NodeContext` that `CpuWatch` uses. */
-interface CpuWatchContext {
+interface CpuWatchParts {
   readonly options: { readonly id: string; readonly timings: Timings };
   readonly clock: Clock;
-  readonly raft: Raft;
+  readonly raft: RaftReader;
   readonly reporter: NodeReporter;
 }
 
@@ -28,7 +27,7 @@ const MAX_SLOWED_TIMEOUTS = 4 / 3;
  * the host has no `Clock.busyMs`.
  */
 export class CpuWatch {
-  readonly #context: CpuWatchContext;
+  readonly #parts: CpuWatchParts;
   /** When the current period began, and the busy time and the wait for the disk by then. */
   #period: { readonly at: number; readonly busyMs: number; readonly diskWaitMs: number } | null = null;
   /** The warning about the previous period. */
@@ -40,13 +39,13 @@ export class CpuWatch {
   #stallMs = 0;
   #previousStallMs = 0;
 
-  constructor(context: CpuWatchContext) {
-    this.#context = context;
+  constructor(parts: CpuWatchParts) {
+    this.#parts = parts;
   }
 
   /** A one-line warning if the event loop was hardly ever idle in the last period; otherwise null. */
   get problem(): string | null {
-    const { clock } = this.#context;
+    const { clock } = this.#parts;
     // A quiesced node runs no turns.
     if (this.#period !== null) this.#endPeriodIfDue(clock.now(), clock.busyMs?.() ?? 0);
     return this.#problem;
@@ -54,14 +53,14 @@ export class CpuWatch {
 
   /** How far apart this node's heartbeats may be, judging by its recent stalls. */
   get slowedMs(): number {
-    const maxMs = MAX_SLOWED_TIMEOUTS * this.#context.options.timings.electionTimeoutMinMs;
+    const maxMs = MAX_SLOWED_TIMEOUTS * this.#parts.options.timings.electionTimeoutMinMs;
     return Math.floor(
       Math.min(maxMs, MAX_HEARTBEAT_MS, STALL_MARGIN * Math.max(this.#stallMs, this.#previousStallMs)),
     );
   }
 
   turnBegins(now: number): void {
-    const { clock, raft } = this.#context;
+    const { clock, raft } = this.#parts;
     const busyMs = clock.busyMs?.();
     if (busyMs === undefined) return;
     // Without heartbeats, turns are too far apart to tell one stall from many short ones.
@@ -74,7 +73,7 @@ export class CpuWatch {
   #endPeriodIfDue(now: number, busyMs: number): void {
     const period = this.#period;
     if (period !== null && now < period.at + PERIOD_MS) return;
-    const { options, clock, reporter } = this.#context;
+    const { options, clock, reporter } = this.#parts;
     const diskWaitMs = clock.diskWaitMs?.() ?? 0;
     this.#period = { at: now, busyMs, diskWaitMs };
     this.#previousStallMs = this.#stallMs;

@@ -3,6 +3,7 @@ import type { Due } from "../deadline-queue.ts";
 import { DeadlineQueue } from "../deadline-queue.ts";
 import { overloadedError } from "../refusals.ts";
 import type { Subscribe, WaitEnd, WaitOptions } from "../requests.ts";
+import type { EventHandlers, Service } from "../services.ts";
 
 interface Wait extends Due {
   readonly resolve: (end: WaitEnd) => void;
@@ -18,7 +19,13 @@ interface Wait extends Due {
  *
  * A wait ends at once, but the client's code runs after the turn. So it never interrupts the applying of entries.
  */
-export class BlockingReads {
+export class BlockingReads implements Service {
+  dueAt: number = Number.POSITIVE_INFINITY;
+  readonly on: EventHandlers = {
+    leader: () => this.endAll("leader-change"),
+    draining: () => this.endAll("stopping"),
+    reject: (errorOf) => this.rejectAll(errorOf("none")),
+  };
   readonly #limit: number;
   readonly #blockingReads = new DeadlineQueue<Wait>();
   readonly #counters = { started: 0, woken: 0 };
@@ -32,18 +39,13 @@ export class BlockingReads {
     return this.#blockingReads.size;
   }
 
-  /** When `expire` next has something to do. */
-  get deadline(): number {
-    return this.#blockingReads.deadline;
-  }
-
   get counters(): { readonly started: number; readonly woken: number } {
     return this.#counters;
   }
 
   /**
    * Starts a blocking read, and resolves with the reason why it ended. Rejects with `overloaded` if too many are waiting,
-   * with any error that `subscribe` throws, or with the error passed to `rejectAll`.
+   * with any error that `subscribe` throws, or with the error of the event `reject`.
    */
   add(subscribe: Subscribe, { waitMs, signal }: WaitOptions, now: number): Promise<WaitEnd> {
     if (this.count >= this.#limit) return Promise.reject(overloadedError(this.count));
@@ -66,6 +68,7 @@ export class BlockingReads {
         throw error;
       }
       this.#counters.started++;
+      this.dueAt = this.#blockingReads.deadline;
       // `subscribe` may have ended the wait at once, before `unsubscribe` was available. The wait has then left the queue,
       // so unsubscribe now.
       if (wait.position < 0) wait.unsubscribe();
@@ -73,34 +76,34 @@ export class BlockingReads {
     });
   }
 
-  expire(now: number): void {
-    for (
-      let wait = this.#blockingReads.takeDue(now);
-      wait !== undefined;
-      wait = this.#blockingReads.takeDue(now)
-    ) {
+  run(now: number): void {
+    const waits = this.#blockingReads;
+    for (let wait = waits.takeDue(now); wait !== undefined; wait = waits.takeDue(now)) {
       release(wait);
       wait.resolve("timeout");
     }
+    this.dueAt = waits.deadline;
   }
 
   endAll(end: WaitEnd): void {
-    for (const wait of this.#blockingReads.takeAll()) {
-      release(wait);
-      wait.resolve(end);
-    }
+    for (const wait of this.#takeAll()) wait.resolve(end);
   }
 
   rejectAll(error: RaftLiteError): void {
-    for (const wait of this.#blockingReads.takeAll()) {
-      release(wait);
-      wait.reject(error);
-    }
+    for (const wait of this.#takeAll()) wait.reject(error);
+  }
+
+  #takeAll(): readonly Wait[] {
+    const waits = this.#blockingReads.takeAll();
+    this.dueAt = Number.POSITIVE_INFINITY;
+    for (const wait of waits) release(wait);
+    return waits;
   }
 
   #end(wait: Wait, end: WaitEnd): void {
     if (wait.position < 0) return;
     this.#blockingReads.remove(wait);
+    this.dueAt = this.#blockingReads.deadline;
     if (end === "woken") this.#counters.woken++;
     release(wait);
     wait.resolve(end);

@@ -9,7 +9,7 @@ import { noLeaderError, withCause } from "../refusals.ts";
  * arrived before its request was sent, and no later read.
  */
 
-interface QueuedRead {
+export interface QueuedRead {
   readonly deadline: number;
   readonly resolve: () => void;
   readonly reject: (error: RaftLiteError) => void;

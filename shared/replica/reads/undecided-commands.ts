@@ -1,13 +1,15 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { LogTail } from "../log/log-tail.ts";
+import type { EventHandlers, Service } from "../services.ts";
 
 /**
  * The entries that the log held at the node's start beyond the stored applied index. A crash loses the newest commit
  * index, so each may have been committed and acknowledged, or may never be. An entry is decided when the node applies
  * it, or when a leader replaces it. Until then a stale read must not be answered as if the entry did not exist.
  */
-export class UndecidedCommands implements Iterable<LogEntry> {
+export class UndecidedCommands implements Iterable<LogEntry>, Service {
+  readonly on: EventHandlers = { truncated: (index) => this.replacedFrom(index) };
   readonly #tail: LogTail;
   readonly #applied: () => LogIndex;
   #last: LogIndex;

@@ -1,16 +1,28 @@
 import { RaftLiteError } from "../../errors.ts";
-import type { LogIndex, Term } from "../../raft/types.ts";
-import type { Uses } from "../node-context.ts";
+import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
+import type { LogStore } from "../../storage/log-store.ts";
+import type { LogTail } from "../log/log-tail.ts";
+import type { ReplicaOptions } from "../options.ts";
 import { unavailableError } from "../refusals.ts";
 import type { Backup } from "../requests.ts";
+import type { Applier } from "../state-machine/applier.ts";
+import type { MachineKind } from "../state-machine/kind.ts";
+import { canCopyCurrent } from "../state-machine/kind.ts";
 import { endsOnlyCopy } from "../state-machine/table-copies.ts";
+import type { Turns } from "../turns.ts";
 import type { CurrentSource } from "./current-backup.ts";
 import { readBackupWithTail, readCurrentBackup } from "./current-backup.ts";
 import { readSnapshot } from "./snapshot.ts";
 
-type BackupsContext = Uses<
-  "applier" | "fail" | "id" | "isOpen" | "kind" | "log" | "options" | "schedule" | "tail"
->;
+interface BackupsParts {
+  readonly applier: Applier;
+  readonly id: NodeId;
+  readonly kind: MachineKind;
+  readonly log: LogStore;
+  readonly options: ReplicaOptions;
+  readonly tail: LogTail;
+  readonly turns: Turns;
+}
 
 /** A requested backup that waits until the entries up to `index` are in storage. */
 interface PendingBackup {
@@ -22,12 +34,12 @@ interface PendingBackup {
 
 /** Serves backups of this node's data. Each client reads its own copy at its own pace. */
 export class Backups {
-  readonly #context: BackupsContext;
+  readonly #parts: BackupsParts;
   #waiting: PendingBackup[] = [];
   readonly #open = new Set<Backup>();
 
-  constructor(context: BackupsContext) {
-    this.#context = context;
+  constructor(parts: BackupsParts) {
+    this.#parts = parts;
   }
 
   /** Whether a backup is being read. The log must not be compacted meanwhile. */
@@ -37,7 +49,7 @@ export class Backups {
 
   /** Whether the next storage write must flush all applied state, because a backup is waiting for it. */
   get needFlush(): boolean {
-    const { applier, log } = this.#context;
+    const { applier, log } = this.#parts;
     // Do not wait for a flush while another backup or snapshot is reading the tables, because that blocks flushes. The new
     // backup then holds the older flushed state, plus the log entries since.
     return !applier.isFlushHeld && this.#waiting.some(({ index }) => index > log.applied);
@@ -45,14 +57,14 @@ export class Backups {
 
   /** Whether a backup with the unapplied entries would have to apply them itself, which fails if the cluster goes on. */
   get needsReplay(): boolean {
-    const { log, applier } = this.#context;
+    const { log, applier } = this.#parts;
     return log.lastIndex > applier.applied && this.#currentSource() !== null;
   }
 
   /** Returns null unless the state machine's backups hold only its current state. */
   #currentSource(): CurrentSource | null {
-    const { options, log, tail, applier, kind } = this.#context;
-    if (kind.type === "custom" || !kind.canCopyCurrent()) return null;
+    const { options, log, tail, applier, kind } = this.#parts;
+    if (!canCopyCurrent(kind)) return null;
     return { storage: options.storage, log, tail, applier, kind };
   }
 
@@ -60,9 +72,9 @@ export class Backups {
   async begin(): Promise<Backup> {
     if (this.#currentSource() !== null) return this.open(false);
     return await new Promise((resolve, reject) => {
-      const { applied: index, appliedTerm: term } = this.#context.applier;
+      const { applied: index, appliedTerm: term } = this.#parts.applier;
       this.#waiting.push({ index, term, resolve, reject });
-      this.#context.schedule();
+      this.#parts.turns.schedule();
     });
   }
 
@@ -84,13 +96,14 @@ export class Backups {
    * storage may hold a different entry at that index.
    */
   #isWritten({ index, term }: PendingBackup): boolean {
-    const { log } = this.#context;
+    const { log } = this.#parts;
     return index <= log.applied || (index <= log.lastIndex && log.termAt(index) === term);
   }
 
   /** Opens a backup. `withTail` includes unapplied entries, which may not be committed. `atLeast`: see `SnapshotSource`. */
   open(withTail: boolean, atLeast: LogIndex = 0): Backup {
-    const { log, id, isOpen } = this.#context;
+    const { log, id } = this.#parts;
+    const { isOpen } = this.#parts.turns;
     if (!isOpen) throw unavailableError("stopping", id, "none");
     if (log.lastIndex === 0) throw notStartedError();
     const frames = this.#framesOf(withTail, atLeast);
@@ -107,7 +120,7 @@ export class Backups {
       end: () => {
         this.#open.delete(backup);
         frames.return(undefined);
-        this.#context.schedule();
+        this.#parts.turns.schedule();
       },
     };
     this.#open.add(backup);
@@ -115,7 +128,7 @@ export class Backups {
   }
 
   #framesOf(withTail: boolean, atLeast: LogIndex): Generator<Uint8Array, unknown> {
-    const { options, log, applier } = this.#context;
+    const { options, log, applier } = this.#parts;
     const source = this.#currentSource();
     if (source !== null)
       return withTail && this.needsReplay ? readBackupWithTail(source) : readCurrentBackup(source);
@@ -131,7 +144,7 @@ export class Backups {
     } catch (error) {
       // A storage read error is fatal for the node, here as elsewhere. Errors that only invalidate this backup
       // (`endsOnlyCopy`) are not.
-      if (!endsOnlyCopy(error)) this.#context.fail(error);
+      if (!endsOnlyCopy(error)) this.#parts.turns.fail(error);
       throw error;
     }
   }
@@ -144,7 +157,7 @@ export class Backups {
   /** Aborts all open and waiting backups when the node stops. */
   close(): void {
     this.endOpen();
-    const error = unavailableError("stopping", this.#context.id, "none");
+    const error = unavailableError("stopping", this.#parts.id, "none");
     for (const { reject } of this.#waiting.splice(0)) reject(error);
   }
 }

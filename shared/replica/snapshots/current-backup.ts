@@ -12,9 +12,9 @@ import { trim } from "../../storage/trimmed-entry.ts";
 import { SESSION_TABLES } from "../dedup/command-dedup.ts";
 import { LogTail, logChangedError } from "../log/log-tail.ts";
 import type { Applier } from "../state-machine/applier.ts";
-import type { CurrentState, ObjectKind, StoreKind } from "../state-machine/kind.ts";
+import type { CopyableKind, CurrentState } from "../state-machine/kind.ts";
 import { kindOf } from "../state-machine/kind.ts";
-import { snapshotAsState } from "../state-machine/stored-state.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
 import { FrameWriter, SNAPSHOT_FORMAT } from "./frames.ts";
 import { openingApplier } from "./offline.ts";
 import { ENTRIES, entryPages, TOGETHER_BYTES } from "./snapshot.ts";
@@ -30,7 +30,7 @@ export interface CurrentSource {
   readonly log: LogStore;
   readonly tail: LogTail;
   readonly applier: Applier;
-  readonly kind: StoreKind | ObjectKind;
+  readonly kind: CopyableKind;
 }
 
 /** See `Backup.next`. */
@@ -49,8 +49,7 @@ export function* readCurrentBackup(source: CurrentSource): Generator<Uint8Array,
   const time = last?.data.time ?? log.start.time;
   const start = { index, time, commands: tail.commandIndexAfter(index) };
   const calls = applier.dedup.copyIds();
-  const state =
-    kind.type === "store" ? kind.copyCurrent() : snapshotAsState(kind.copyCurrent(), { index, term, time });
+  const state = kind.copyCurrent({ index, term, time });
   try {
     const frames = new FrameWriter();
     const head = { format: SNAPSHOT_FORMAT, start, applied: index, after: 0, isCurrent: true };
@@ -77,10 +76,11 @@ export function* readBackupWithTail(source: CurrentSource): Generator<Uint8Array
   const { log, applier, kind } = source;
   const last = log.lastIndex;
   const term = log.termAt(last);
-  // The second store reads the node's own tables, so they must not change.
-  const release = kind.type === "store" ? applier.holdFlushes() : undefined;
+  const machine = kind.fork();
+  // Unless its state is in memory, the second state machine reads the node's own tables, so they must not change.
+  const release = machine.volatile ? undefined : applier.holdFlushes();
   try {
-    for (const part of applyingTail(source, last)) {
+    for (const part of applyingTail(source, machine, last)) {
       yield part;
       if (applier.applied > last || log.lastIndex < last || log.termAt(last) !== term)
         throw logChangedError();
@@ -90,7 +90,11 @@ export function* readBackupWithTail(source: CurrentSource): Generator<Uint8Array
   }
 }
 
-function* applyingTail(source: CurrentSource, last: LogIndex): Generator<Uint8Array, void> {
+function* applyingTail(
+  source: CurrentSource,
+  machine: StateMachine,
+  last: LogIndex,
+): Generator<Uint8Array, void> {
   const { storage, log } = source;
   // Applying a group's deletion would erase the node's storage.
   if (storage.sql.exec(FIND_DELETION, source.applier.applied, DELETION_SCHEMA).toArray().length > 0)
@@ -99,7 +103,6 @@ function* applyingTail(source: CurrentSource, last: LogIndex): Generator<Uint8Ar
       "this member's log holds a deletion of the group that a majority must decide first",
       { status: 501 },
     );
-  const machine = source.kind.fork();
   const opening = openingApplier(storage, log, machine);
   let step = opening.next();
   for (; !step.done; step = opening.next()) yield PAUSE;
@@ -110,7 +113,7 @@ function* applyingTail(source: CurrentSource, last: LogIndex): Generator<Uint8Ar
     const message = `this program is too old for the log (${applier.problem}): use a newer one`;
     throw new RaftLiteError("no-copy", message, { status: 501 });
   }
-  const kind = kindOf(machine) as CurrentSource["kind"];
+  const kind = kindOf(machine) as CopyableKind;
   // In the node's own tail, a leader may already have replaced the stored entries that were applied here.
   yield* readCurrentBackup({ storage, log, tail: new LogTail(log), applier, kind });
 }

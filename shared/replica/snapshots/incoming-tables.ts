@@ -1,15 +1,15 @@
 import { RaftLiteError } from "../../errors.ts";
 import { legacyScratchTables, OldTables, tablesNamed } from "../../storage/old-tables.ts";
 import type { SqlStorage } from "../../storage/port.ts";
-import { foldCase, isBuiltIn, isReserved, SCRATCH_PREFIX } from "../../storage/table-names.ts";
+import type { StateTables } from "../../storage/table-names.ts";
+import { foldCase, isBuiltIn, isNamedBy, isReserved, SCRATCH_PREFIX } from "../../storage/table-names.ts";
 import { copiedColumns, insertRows, MAX_COLUMNS } from "../../storage/table-pages.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import type { SchemaObject } from "../../storage/table-schema.ts";
 import { attachedTo, dropObjects, hasTable, renameTable } from "../../storage/table-schema.ts";
 import { hasSqlState } from "../state-machine/open-state-machine.ts";
 import { createStage, installSome, planInstall, STAGED, stageRows } from "../state-machine/staged-tables.ts";
-import type { StateTables } from "../state-machine/state-machine.ts";
-import { isNamedBy, namedTables } from "../state-machine/table-copies.ts";
+import { namedTables } from "../state-machine/table-copies.ts";
 import type { SnapshotEnd } from "./frames.ts";
 
 const PREFIX = `${SCRATCH_PREFIX}incoming_`;

@@ -1,18 +1,35 @@
 import { RaftLiteError } from "../../errors.ts";
-import { areSame, EntryFingerprints } from "../../membership/identity/entry-fingerprints.ts";
-import type { RpcClient } from "../../peers/rpc-client.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
 import { recordInstalledSnapshot } from "../../storage/install-snapshot.ts";
+import type { LogStore } from "../../storage/log-store.ts";
+import type { RaftReader } from "../core.ts";
+import type { DiskQuota } from "../disk/disk-quota.ts";
 import { lackingSpaceText } from "../disk/disk-quota.ts";
+import { areSame, EntryFingerprints } from "../log/entry-fingerprints.ts";
+import type { LogTail } from "../log/log-tail.ts";
 import type { SnapshotPart } from "../messages.ts";
-import type { Uses } from "../node-context.ts";
+import type { Members, Outbox } from "../neighbors.ts";
+import type { NodeReporter } from "../observe/node-reporter.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Clock } from "../ports.ts";
+import type { EventHandlers } from "../services.ts";
+import type { Applier } from "../state-machine/applier.ts";
 import type { Frame, SnapshotEnd, SnapshotHead } from "./frames.ts";
 import { damagedSnapshot, SNAPSHOT_FORMAT, SnapshotFrameReader } from "./frames.ts";
 import { IncomingTables } from "./incoming-tables.ts";
 
-type ReceiverContext = Uses<
-  "applier" | "clock" | "diskQuota" | "id" | "log" | "options" | "raft" | "reporter" | "tail"
->;
+interface ReceiverParts {
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly diskQuota: DiskQuota;
+  readonly id: NodeId;
+  readonly log: LogStore;
+  readonly members: Members;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+  readonly reporter: NodeReporter;
+  readonly tail: LogTail;
+}
 
 /** The retry delay after a failed RPC. */
 const RETRY_MS = 100;
@@ -106,8 +123,14 @@ interface Reading {
  * fetched.
  */
 export class SnapshotReceiver {
-  readonly #context: ReceiverContext;
-  readonly #rpc: RpcClient;
+  readonly on: EventHandlers = {
+    SnapshotPart: (part) => this.take(part),
+    rpcFailed: ({ messages }, now) => {
+      if (messages.some(({ type }) => type === "SnapshotRequest")) this.recordFailure(now);
+    },
+  };
+  readonly #parts: ReceiverParts;
+  readonly #outbox: Outbox;
   readonly #tables: IncomingTables;
   #reading: Reading | null = null;
   readonly #partSize = new PartSize();
@@ -132,10 +155,10 @@ export class SnapshotReceiver {
   /** When the current pause between parts ends; Infinity if there is no pause. */
   restsUntil = Number.POSITIVE_INFINITY;
 
-  constructor(context: ReceiverContext, rpc: RpcClient) {
-    this.#context = context;
-    this.#rpc = rpc;
-    const { storage, stateMachine } = context.options;
+  constructor(parts: ReceiverParts, outbox: Outbox) {
+    this.#parts = parts;
+    this.#outbox = outbox;
+    const { storage, stateMachine } = parts.options;
     this.#tables = new IncomingTables(storage.sql, stateMachine.stateTables);
   }
 
@@ -152,7 +175,7 @@ export class SnapshotReceiver {
 
   /** Asks for the next part, if there is one to ask for. */
   poll(now: number): void {
-    const { raft, id, log, diskQuota } = this.#context;
+    const { raft, id, log, diskQuota } = this.#parts;
     if (now >= this.restsUntil) this.restsUntil = Number.POSITIVE_INFINITY;
     const from = raft.snapshotFrom;
     if (from === null) {
@@ -185,7 +208,7 @@ export class SnapshotReceiver {
     reading.askedAt = now;
     const { number: snapshot, offset } = reading;
     const part = { snapshot, offset, maxBytes: this.#partSize.bytes, after: this.#lastEntry };
-    this.#rpc.post({ type: "SnapshotRequest", from: id, to: from, ...part }, false);
+    this.#outbox.post({ type: "SnapshotRequest", from: id, to: from, ...part }, false);
   }
 
   /** Whether the next request must wait for a write. If not, the leader reads the next part while this node writes. */
@@ -196,10 +219,10 @@ export class SnapshotReceiver {
   }
 
   #begin(from: NodeId): void {
-    const { log, reporter, diskQuota, options } = this.#context;
+    const { log, members, reporter, diskQuota } = this.#parts;
     // A member of a Durable Object group fetches all entries again. The group may have been deleted since the interrupted
     // snapshot, and entries kept from it would hold deleted data.
-    if (options.start?.type === "group") this.#lastEntry = 0;
+    if (members.isGroup) this.#lastEntry = 0;
     reporter.report({ type: "snapshot-begun", from, after: log.lastIndex });
     this.#reading = {
       from,
@@ -224,7 +247,7 @@ export class SnapshotReceiver {
     if (snapshot === 0 && reading.number === 0) return;
     if (bytes.length === this.#partSize.bytes) this.#busySince = reading.askedAt;
     if (reading.askedAt !== null)
-      this.#partSize.recordPart(this.#context.clock.now() - reading.askedAt, this.#allowsLargeParts(reading));
+      this.#partSize.recordPart(this.#parts.clock.now() - reading.askedAt, this.#allowsLargeParts(reading));
     reading.askedAt = null;
     if (snapshot === 0 || (reading.number !== 0 && snapshot !== reading.number)) {
       // The sender has dropped the snapshot, because it restarted or this node was idle for too long.
@@ -254,8 +277,8 @@ export class SnapshotReceiver {
    */
   #allowsLargeParts({ from, offset, written }: Reading): boolean {
     if (this.#busySince !== null && !this.#partSize.isDistant) return false;
-    if (!this.#rpc.getsReceiptsFrom(from)) return false;
-    return this.#context.diskQuota.lacking(offset - written + 2 * LARGE_PART_BYTES) <= 0;
+    if (!this.#outbox.getsReceiptsFrom(from)) return false;
+    return this.#parts.diskQuota.lacking(offset - written + 2 * LARGE_PART_BYTES) <= 0;
   }
 
   /**
@@ -263,7 +286,7 @@ export class SnapshotReceiver {
    * before the disk fills up.
    */
   #checkSpace(reading: Reading): void {
-    const { diskQuota } = this.#context;
+    const { diskQuota } = this.#parts;
     const [first] = reading.arrived;
     if (first?.kind === "head" && first.head.after === 0) reading.bytes = first.head.bytes ?? 0;
     const needed = SIZE_MARGIN * reading.bytes + MAX_PART_BYTES;
@@ -276,7 +299,7 @@ export class SnapshotReceiver {
 
   /** Gives the snapshot up, because `bytes` more of it do not fit into the file system. */
   #waitForSpace({ freeBefore }: Reading, bytes: number): void {
-    const { diskQuota, clock } = this.#context;
+    const { diskQuota, clock } = this.#parts;
     const lacking = diskQuota.lacking(bytes);
     diskQuota.lackingForSnapshot = lacking;
     this.#waitsFor = { free: freeBefore + lacking, until: clock.now() + RETRY_WITHOUT_SPACE_MS };
@@ -315,7 +338,7 @@ export class SnapshotReceiver {
     const frames = reading.arrived;
     reading.arrived = [];
     reading.written = reading.offset;
-    this.#context.diskQuota.pollSoon();
+    this.#parts.diskQuota.pollSoon();
     for (const frame of frames) {
       if (frame.kind === "head") {
         const isFirst = this.#lastEntry === 0;
@@ -350,7 +373,7 @@ export class SnapshotReceiver {
   finish(): (() => void) | null {
     const end = this.#reading?.end ?? null;
     if (end === null) return null;
-    const { options, applier } = this.#context;
+    const { options, applier } = this.#parts;
     if (end.index < this.#applied || end.index < this.#lastEntry || end.contained < this.#start.index) {
       // The entries kept from an interrupted snapshot do not fit this snapshot's state, so start over. Their sender had
       // compacted entries that this state still needs, or sent entries beyond this snapshot's end.
@@ -375,17 +398,17 @@ export class SnapshotReceiver {
    * storage, a different entry may have the same index and term.
    */
   #holdsLastEntry({ index, term, fingerprint }: SnapshotEnd): boolean {
-    const { log } = this.#context;
+    const { log } = this.#parts;
     if (index > log.lastIndex || log.termAt(index) !== term) return false;
     if (fingerprint === undefined) return true;
-    const own = new EntryFingerprints(this.#context).at(index);
+    const own = new EntryFingerprints(this.#parts).at(index);
     return own === undefined || areSame(own, fingerprint);
   }
 
   #giveUp(problem: string): void {
-    this.#context.reporter.report({ type: "snapshot-failed", problem });
+    this.#parts.reporter.report({ type: "snapshot-failed", problem });
     this.#reading = null;
     this.#lastEntry = 0;
-    this.#notBefore = this.#context.clock.now() + TIMEOUT_MS;
+    this.#notBefore = this.#parts.clock.now() + TIMEOUT_MS;
   }
 }

@@ -1,13 +1,30 @@
-import { EntryFingerprints } from "../../membership/identity/entry-fingerprints.ts";
-import type { RpcClient } from "../../peers/rpc-client.ts";
+import { probeReadId } from "../../raft/quiescence.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
+import type { LogStore } from "../../storage/log-store.ts";
 import { joinBytes } from "../../util/join-bytes.ts";
+import type { RaftReader } from "../core.ts";
+import { EntryFingerprints } from "../log/entry-fingerprints.ts";
+import type { LogTail } from "../log/log-tail.ts";
 import type { SnapshotRequest } from "../messages.ts";
-import type { Uses } from "../node-context.ts";
+import type { Outbox } from "../neighbors.ts";
+import type { NodeReporter } from "../observe/node-reporter.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Clock } from "../ports.ts";
+import type { EventHandlers, Service } from "../services.ts";
+import type { Applier } from "../state-machine/applier.ts";
 import { endsOnlyCopy } from "../state-machine/table-copies.ts";
 import { readSnapshot } from "./snapshot.ts";
 
-type SenderContext = Uses<"applier" | "clock" | "id" | "log" | "options" | "raft" | "reporter" | "tail">;
+interface SenderParts {
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly id: NodeId;
+  readonly log: LogStore;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+  readonly reporter: NodeReporter;
+  readonly tail: LogTail;
+}
 
 /** A snapshot transfer is dropped if the follower has requested no part for this long. */
 const TIMEOUT_MS = 30_000;
@@ -42,16 +59,23 @@ interface Served {
 }
 
 /** Sends snapshots to followers that need compacted entries. Each follower reads its own snapshot. */
-export class SnapshotSender {
-  readonly #context: SenderContext;
-  readonly #rpc: RpcClient;
+export class SnapshotSender implements Service {
+  readonly on: EventHandlers = {
+    SnapshotRequest: (request, now) => this.answer(request, now),
+    ReadIndex: ({ readId }) => {
+      if (readId !== probeReadId) this.followerReads++;
+    },
+    erasing: () => this.close(),
+  };
+  readonly #parts: SenderParts;
+  readonly #outbox: Outbox;
   readonly #served = new Map<NodeId, Served>();
   /** The number of ReadIndex requests that followers have sent for their clients' reads. */
   followerReads = 0;
 
-  constructor(context: SenderContext, rpc: RpcClient) {
-    this.#context = context;
-    this.#rpc = rpc;
+  constructor(parts: SenderParts, outbox: Outbox) {
+    this.#parts = parts;
+    this.#outbox = outbox;
   }
 
   /** Whether a snapshot is being read. The log must not be compacted meanwhile. */
@@ -67,11 +91,11 @@ export class SnapshotSender {
 
   answer(request: SnapshotRequest, now: number): void {
     const { from, offset } = request;
-    const answer = { type: "SnapshotPart", from: this.#context.id, to: from, offset } as const;
+    const answer = { type: "SnapshotPart", from: this.#parts.id, to: from, offset } as const;
     const length = Math.min(request.maxBytes, MAX_BYTES);
     const served = this.#read(request, length);
     if (served === null) {
-      this.#rpc.post({ ...answer, snapshot: 0, bytes: new Uint8Array(0), isLast: false }, false);
+      this.#outbox.post({ ...answer, snapshot: 0, bytes: new Uint8Array(0), isLast: false }, false);
       return;
     }
     served.askedAt = now;
@@ -81,12 +105,12 @@ export class SnapshotSender {
     // therefore sends one byte less.
     const bytes = served.made.subarray(0, now < served.busyUntil ? length : Math.max(1, length - 1));
     const isLast = served.index !== null && bytes.length === served.made.length;
-    this.#rpc.post({ ...answer, snapshot: served.number, bytes, isLast }, false);
+    this.#outbox.post({ ...answer, snapshot: served.number, bytes, isLast }, false);
   }
 
   /** A number that changes with every write and every read that this node serves or confirms. */
   get #activity(): number {
-    const { raft, reporter } = this.#context;
+    const { raft, reporter } = this.#parts;
     return raft.lastIndex + reporter.counters.reads + this.followerReads;
   }
 
@@ -100,7 +124,7 @@ export class SnapshotSender {
     } catch (error) {
       if (!endsOnlyCopy(error)) throw error;
       this.#end(request.from);
-      this.#context.reporter.report({ type: "snapshot-not-sent", to: request.from, problem: error.message });
+      this.#parts.reporter.report({ type: "snapshot-not-sent", to: request.from, problem: error.message });
       return null;
     }
   }
@@ -109,11 +133,11 @@ export class SnapshotSender {
     const known = this.#served.get(from);
     if (snapshot !== 0) return known?.number === snapshot ? known : null;
     this.#end(from);
-    const { options, log, applier, clock } = this.#context;
+    const { options, log, applier, clock } = this.#parts;
     const { storage, host } = options;
     const copy = applier.copyState();
     if (copy === null) return null;
-    const fingerprintAt = (index: LogIndex) => new EntryFingerprints(this.#context).at(index);
+    const fingerprintAt = (index: LogIndex) => new EntryFingerprints(this.#parts).at(index);
     const served: Served = {
       number: host.random32() + 1,
       frames: readSnapshot({ storage, log, copy, fingerprintAt }, after),

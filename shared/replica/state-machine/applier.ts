@@ -5,6 +5,7 @@ import type { LogEntry } from "../../storage/entry.ts";
 import type { LogStore } from "../../storage/log-store.ts";
 import type { NeededEntries } from "../../storage/log-sweep.ts";
 import type { DurableStorage } from "../../storage/port.ts";
+import { checkStoredKind } from "../../storage/stored-kind.ts";
 import { CommandDedup } from "../dedup/command-dedup.ts";
 import type { LogTail } from "../log/log-tail.ts";
 import { CommonVersion } from "./common-version.ts";
@@ -16,7 +17,6 @@ import type { Persistence } from "./persistence.ts";
 import type { PersistenceHooks } from "./persistence-kinds.ts";
 import { persistenceOf } from "./persistence-kinds.ts";
 import type { StateMachine } from "./state-machine.ts";
-import { checkStoredKind } from "./stored-kind.ts";
 import type { SnapshotLimits } from "./stored-state.ts";
 import type { DescribedCopy } from "./table-copies.ts";
 import { WORK_PER_TURN } from "./work.ts";
@@ -49,16 +49,12 @@ export interface FlushLimits extends SnapshotLimits {
   readonly keptResultBytes?: number | undefined;
 }
 
-interface ApplierHooks extends PersistenceHooks {
+export interface ApplierHooks extends PersistenceHooks {
   /** Called before the state and the log up to `index` are erased. The callback must close everything that still reads them. */
   readonly erasing?: (index: LogIndex) => void;
   /** Called when the applier gets a `warning`. */
   readonly warn?: (warning: string) => void;
 }
-
-const FROZEN_WARNING =
-  "a handler has failed on a frozen constant that initial returns, so replayed commands can be lost: " +
-  "create that object inside initial, and restart all nodes";
 
 /** Reported in place of a result for an entry that was skipped, because its idempotency key had expired. */
 export const CALL_EXPIRED = Symbol("call expired");
@@ -122,7 +118,7 @@ export class Applier {
     this.#tail = tail;
     this.#target = log.applied;
     this.reportedIndex = log.committed;
-    this.#checkKind = checkStoredKind(storage, log, stateMachine);
+    this.#checkKind = checkStoredKind(storage, log, stateMachine, this.#kind.tables);
     const persistence = persistenceOf(stateMachine, storage, hooks, limits);
     this.#persistence = persistence;
     // A volatile state machine restarts from its stored snapshot (`found`), and applies the later entries again. The dedup
@@ -189,7 +185,7 @@ export class Applier {
 
   /** Why the state may lack acknowledged commands, or null. */
   get warning(): string | null {
-    return this.#kind.hasFailedOnFrozen ? FROZEN_WARNING : null;
+    return this.#kind.warning ?? null;
   }
 
   /** See `CommonVersion.lacksClusterVersion`. */
@@ -238,11 +234,11 @@ export class Applier {
   }
 
   /**
-   * Whether a clean stop stores the state. An object's entries are changes, whose replay runs no handler. A state with a
+   * Whether a clean stop stores the state. A log of changes needs none, because its replay runs no handler. A state with a
    * `warning` is not stored, because a replay with a corrected program repairs it.
    */
   get storesAtStop(): boolean {
-    const isReplayedByHandlers = this.#persistence.takeWhole !== undefined && this.#kind.type !== "object";
+    const isReplayedByHandlers = this.#persistence.takeWhole !== undefined && this.#kind.costs === undefined;
     return isReplayedByHandlers && this.problem === null && this.warning === null;
   }
 
@@ -346,7 +342,7 @@ export class Applier {
       return;
     }
     this.#appliedAt = now;
-    const costs = this.#kind.type === "object" ? this.#kind.costs : undefined;
+    const { costs } = this.#kind;
     const maxWork = (costs?.replayWork ?? 0) + WORK_PER_TURN;
     let bytes = 0;
     const last = Math.min(this.#target, this.#applied + entriesPerTurn);
@@ -368,7 +364,7 @@ export class Applier {
   }
 
   #checkFlushLimit(): void {
-    this.isFlushOverdue = this.isDirty && this.#kind.type === "store" && this.#kind.isFlushFull();
+    this.isFlushOverdue = this.isDirty && this.#kind.isFlushFull?.() === true;
   }
 
   #apply(entry: LogEntry, each: (entry: LogEntry, result: unknown) => void): void {
@@ -383,9 +379,10 @@ export class Applier {
     if (skipped === "expired") each(entry, CALL_EXPIRED);
     if (skipped !== null) return;
     const result = this.#version.apply(entry);
-    if (this.#kind.hasFailedOnFrozen && !this.#hasWarned) {
+    const { warning } = this.#kind;
+    if (warning && !this.#hasWarned) {
       this.#hasWarned = true;
-      this.#warn?.(FROZEN_WARNING);
+      this.#warn?.(warning);
     }
     const isNew = entry.index > this.reportedIndex;
     if (this.#eraser.isDeletion(entry) && !isRefusal(result)) {

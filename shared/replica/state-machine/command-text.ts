@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
+import type { CommandBytes } from "../../storage/entry.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import { plural } from "../../text/plural.ts";
 import { fieldsOf, parseJson } from "../../util/json.ts";
@@ -109,4 +110,9 @@ function show(written: unknown): string {
 
 function badArgument(message: string, cause?: unknown): RaftLiteError {
   return new RaftLiteError("bad-argument", message, { status: 400, cause });
+}
+
+/** Returns a command's name, for a log line. */
+export function commandNameOf({ bytes }: CommandBytes): string {
+  return partsOf(new TextDecoder().decode(bytes.subarray(0, 100)))[0];
 }

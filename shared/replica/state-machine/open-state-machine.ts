@@ -1,10 +1,9 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { DurableStorage, SqlStorage } from "../../storage/port.ts";
-import { isReserved, SCRATCH_PREFIX } from "../../storage/table-names.ts";
+import { isNamedBy, isReserved, SCRATCH_PREFIX } from "../../storage/table-names.ts";
 import { hasTable, tableNames } from "../../storage/table-schema.ts";
 import { installSome, isInstalling, notInstalledError, undefinedTables } from "./staged-tables.ts";
 import type { StateMachine } from "./state-machine.ts";
-import { isNamedBy } from "./table-copies.ts";
 
 /**
  * A marker table that exists if the state machine keeps its state in its own SQL tables. Its rows name the tables that a

@@ -1,6 +1,7 @@
 import type { LogEntry } from "../../storage/entry.ts";
 import type { NeededEntries } from "../../storage/log-sweep.ts";
 import type { DurableStorage } from "../../storage/port.ts";
+import type { StateTables } from "../../storage/table-names.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 
 /** A copy of a state machine's tables for another node. It is read while entries are applied and flushed. */
@@ -23,9 +24,6 @@ export interface StateCopy {
   /** Called once, when the copy is complete or no longer needed. */
   end(): void;
 }
-
-/** A list of table names, or a predicate on table names. */
-export type StateTables = readonly string[] | ((name: string) => boolean);
 
 /** Timers that expire parts of the state. The leader runs them (timers/leader-timers.ts). */
 export interface Timers {

@@ -10,8 +10,8 @@ import type { TableRows, TableToRead } from "../../storage/table-rows.ts";
 import { readTable } from "../../storage/table-rows.ts";
 import { joinBytes } from "../../util/join-bytes.ts";
 import type { CommandDedup, SessionsDump } from "../dedup/command-dedup.ts";
-import type { CurrentState, ObjectKind } from "./kind.ts";
-import { runnerOf } from "./kind.ts";
+import type { AppliedPoint, CurrentState, MachineKind } from "./kind.ts";
+import { kindOf } from "./kind.ts";
 import type { Persistence } from "./persistence.ts";
 import { findNone } from "./persistence.ts";
 import type { StateCopy, StateMachine } from "./state-machine.ts";
@@ -96,7 +96,7 @@ export class StoredState implements Persistence {
   readonly #storage: DurableStorage;
   readonly #sql: SqlStorage;
   readonly #stateMachine: StateMachine;
-  readonly #runner: ObjectKind | undefined;
+  readonly #kind: MachineKind;
   readonly #cannotStore: (reason: string) => void;
   readonly #afterBytes: number;
   readonly #afterEntries: number;
@@ -113,7 +113,7 @@ export class StoredState implements Persistence {
   #weight = 0;
   /** The number of those entries. */
   #entries = 0;
-  /** `ObjectCosts.replayWork` at the latest snapshot. */
+  /** `HandlerCosts.replayWork` at the latest snapshot. */
   #takenWork: number;
   #isStorable = true;
   /** The remaining parts of the snapshot in progress. */
@@ -135,7 +135,7 @@ export class StoredState implements Persistence {
     this.#storage = storage;
     this.#sql = storage.sql;
     this.#stateMachine = stateMachine;
-    this.#runner = runnerOf(stateMachine);
+    this.#kind = kindOf(stateMachine);
     this.#cannotStore = cannotStore;
     this.#afterBytes = limits.snapshotAfterBytes ?? DEFAULT_AFTER_BYTES;
     this.#afterEntries = limits.snapshotAfterEntries ?? Number.POSITIVE_INFINITY;
@@ -148,7 +148,7 @@ export class StoredState implements Persistence {
   }
 
   get #replayWork(): number {
-    return this.#runner?.costs.replayWork ?? 0;
+    return this.#kind.costs?.replayWork ?? 0;
   }
 
   /** Loads the stored state into the state machine. Throws `state-not-restored` if the state machine cannot read it. */
@@ -248,7 +248,7 @@ export class StoredState implements Persistence {
 
   get hasLongReplay(): boolean {
     const limit = Math.max(this.#afterEntries, (MIN_ENTRIES_PER_CHUNK * this.#bytes) / CHUNK_BYTES);
-    return this.#entries >= limit && this.#isStorable && this.#runner?.snapshotNeed !== "held";
+    return this.#entries >= limit && this.#isStorable && this.#kind.snapshotNeed !== "held";
   }
 
   /** Makes a snapshot due if any entry was applied since the last snapshot. */
@@ -259,7 +259,7 @@ export class StoredState implements Persistence {
   /** Whether a snapshot is due or in progress. No entry may be applied until it is complete. */
   get isDue(): boolean {
     if (this.#parts !== null) return true;
-    const need = this.#runner?.snapshotNeed ?? "usual";
+    const need = this.#kind.snapshotNeed ?? "usual";
     // Try again even if an earlier snapshot failed. "due" means that a legacy state, which may have held unstorable values,
     // was just converted to a `defineObject` state.
     if (need === "due" && this.#stateMachine.snapshot && this.#stateMachine.restore) this.#isStorable = true;
@@ -316,10 +316,7 @@ export class StoredState implements Persistence {
 }
 
 /** Returns the rows that storing this snapshot would write. `parts` is null for the initial state. */
-export function snapshotAsState(
-  parts: Iterable<Uint8Array> | null,
-  about: Pick<Description, "index" | "term"> & { readonly time: number },
-): CurrentState {
+export function snapshotAsState(parts: Iterable<Uint8Array> | null, about: AppliedPoint): CurrentState {
   const [described, chunks] = STATE_TABLES as [TableToRead, TableToRead];
   function* rows(): Generator<TableRows, void> {
     let bytes = 0;

@@ -1,6 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { SqlStorage } from "../../storage/port.ts";
-import { foldCase, isBuiltIn, isReserved } from "../../storage/table-names.ts";
+import type { StateTables } from "../../storage/table-names.ts";
+import { foldCase, isBuiltIn, isNamedBy, isReserved } from "../../storage/table-names.ts";
 import { copiedColumns, MAX_COLUMNS, readPages } from "../../storage/table-pages.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import type { SchemaObject } from "../../storage/table-schema.ts";
@@ -12,7 +13,7 @@ import {
   schemaObjects,
   schemaOf,
 } from "../../storage/table-schema.ts";
-import type { StateCopy, StateTables } from "./state-machine.ts";
+import type { StateCopy } from "./state-machine.ts";
 
 /**
  * Limits the memory of unflushed commands, which pile up because flushes are blocked while tables are copied. The copy is
@@ -146,11 +147,6 @@ export function describeCopy(sql: SqlStorage, copy: StateCopy): DescribedCopy {
       return keys.length === 0 && own.every((table) => hasTable(sql, table)) ? schemaOf(sql, own) : undefined;
     },
   };
-}
-
-export function isNamedBy(tables: StateTables, name: string): boolean {
-  if (isReserved(name)) return false;
-  return typeof tables === "function" ? tables(name) : tables.some((one) => foldCase(one) === foldCase(name));
 }
 
 /** The tables and views among `tables` that exist. */

@@ -1,5 +1,5 @@
 /**
- * The CPU cost of a `defineObject` object is estimated in units of *work*. One unit is the cost of copying one list item, or
+ * The CPU cost of handlers that run at the leader is estimated in units of *work*. One unit is the cost of copying one list item, or
  * this many characters. Elapsed time cannot serve as the measure, because workerd's clock stands still while code runs.
  * Entry size cannot either, because a small entry may rebuild a long list.
  */
@@ -8,8 +8,8 @@ export const BYTES_PER_WORK = 8;
 /** The work budget for one loop turn. Local commands, forwarded commands, applying and reads each get this budget separately. */
 export const WORK_PER_TURN = 3_000_000;
 
-/** The processing cost of a `defineObject` object's commands and reads, in units of work. */
-export interface ObjectCosts {
+/** The processing cost of such handlers and of reads, in units of work. */
+export interface HandlerCosts {
   /** The total work of all commands that this node has run. */
   readonly runWork: number;
   /** The work needed to replay all changes that this node has applied. */

@@ -1,8 +1,19 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
-import type { Uses } from "../node-context.ts";
+import type { RaftReader } from "../core.ts";
+import type { LogTail } from "../log/log-tail.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Clock } from "../ports.ts";
+import type { EventHandlers, Service } from "../services.ts";
+import type { Applier } from "../state-machine/applier.ts";
 
-type HostAlarmContext = Uses<"applier" | "clock" | "options" | "raft" | "tail">;
+interface HostAlarmParts {
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+  readonly tail: LogTail;
+}
 
 /**
  * Followers are woken too, in case the leader is gone, but this much later than the leader. By then the leader has usually
@@ -22,29 +33,21 @@ export const CLOCK_POLL_MS = 1000;
 /** The timeout of the read with which a woken node finds out who leads. */
 export const CONFIRM_MS = 5000;
 
-/** Work that the leader does at a time of its wall clock: an object's alarm, or the expiry of keys. */
-export interface TimedWork {
-  readonly hostAlarm: HostAlarm;
-  /** When `poll` has something to do, by the monotonic clock. */
-  readonly deadline: number;
-  /** Call it in each loop turn before `Raft.takeWork`, so that the turn's work includes the entries that it appends. */
-  poll(now: number): void;
-  /** Handles the host's alarm. Resolves when the host may end its alarm event, and never rejects. */
-  fire(): Promise<void>;
-}
-
-/** The times at which the work is due, in milliseconds since the epoch; null means never. */
-interface DueTimes {
+/** Work that the leader does at a replicated time. Times are in milliseconds since the epoch; null means never. */
+interface TimedWork {
   /** The time as of the last applied entry. */
   applied(): number | null;
   /** The time that a command sets. The command may still be unapplied. */
   setBy(entry: LogEntry): number | null;
+  /** Handles the host's alarm. Resolves when the host may end its alarm event, and never rejects. */
+  fire(): Promise<void>;
 }
 
 /** Tells a host that evicts nodes when to wake this one for its `TimedWork` (`NodeOptions.onAlarmTime`). */
-export class HostAlarm {
-  readonly #context: HostAlarmContext;
-  readonly #times: DueTimes;
+export class HostAlarm implements Service {
+  readonly on: EventHandlers;
+  readonly #parts: HostAlarmParts;
+  readonly #work: TimedWork;
   /** The entries that set a time and are not applied yet, and how far the log was searched for them. */
   #unapplied: { readonly index: LogIndex; readonly ringAt: number }[] = [];
   #searchedTo: LogIndex = 0;
@@ -52,15 +55,20 @@ export class HostAlarm {
   #leaderActiveAt = 0;
   #reported: number | null | undefined;
 
-  constructor(context: HostAlarmContext, times: DueTimes) {
-    this.#context = context;
-    this.#times = times;
+  constructor(parts: HostAlarmParts, work: TimedWork) {
+    this.#parts = parts;
+    this.#work = work;
+    this.on = {
+      hostAlarm: () => work.fire(),
+      truncated: (index) => this.#recordTruncation(index),
+      ...(parts.options.onAlarmTime && { turnEnd: () => this.#report() }),
+    };
   }
 
   /** Whether the earliest time at which to wake has come. */
   get isDue(): boolean {
     const ringAt = this.#ringAt;
-    return ringAt !== null && ringAt <= this.#context.clock.wallTime();
+    return ringAt !== null && ringAt <= this.#parts.clock.wallTime();
   }
 
   /**
@@ -68,15 +76,13 @@ export class HostAlarm {
    * an unapplied entry that sets a time counts, and one that clears it does not.
    */
   get #ringAt(): number | null {
-    const applied = this.#times.applied() ?? Number.POSITIVE_INFINITY;
+    const applied = this.#work.applied() ?? Number.POSITIVE_INFINITY;
     const ringAt = this.#unapplied.reduce((soonest, one) => Math.min(soonest, one.ringAt), applied);
     return ringAt === Number.POSITIVE_INFINITY ? null : ringAt;
   }
 
-  /** Reports the time to the host. Called at the end of a turn, so that the host writes its alarm together with the turn's entries. */
-  report(): void {
-    const { options, raft } = this.#context;
-    if (options.onAlarmTime === undefined) return;
+  #report(): void {
+    const { options, raft } = this.#parts;
     this.#searchUnapplied();
     const ringAt = this.#ringAt;
     // A follower wakes only in case the leader is gone. So its delay counts from the leader's newest entry, if that is later
@@ -87,18 +93,18 @@ export class HostAlarm {
         : Math.max(ringAt, this.#leaderActiveAt) + FOLLOWER_DELAY_MS;
     if (time === this.#reported) return;
     this.#reported = time;
-    options.onAlarmTime(time);
+    options.onAlarmTime?.(time);
   }
 
   #searchUnapplied(): void {
-    const { applier, clock, tail } = this.#context;
+    const { applier, clock, tail } = this.#parts;
     if (tail.lastIndex > this.#searchedTo) {
       // Cap the time at the wall clock, because a wrong clock may have put the log's timestamps far ahead.
       const time = Math.min(tail.lastTime, clock.wallTime());
       this.#leaderActiveAt = time - (time % FOLLOWER_STEP_MS);
     }
     for (const entry of tail.range(Math.max(applier.applied, this.#searchedTo) + 1, tail.lastIndex)) {
-      const ringAt = entry.kind === "command" ? this.#times.setBy(entry) : null;
+      const ringAt = entry.kind === "command" ? this.#work.setBy(entry) : null;
       if (ringAt !== null) this.#unapplied.push({ index: entry.index, ringAt });
     }
     this.#searchedTo = tail.lastIndex;
@@ -106,7 +112,7 @@ export class HostAlarm {
   }
 
   /** A leader has replaced the log from `index` on. */
-  recordTruncation(index: LogIndex): void {
+  #recordTruncation(index: LogIndex): void {
     this.#searchedTo = Math.min(this.#searchedTo, index - 1);
     this.#unapplied = this.#unapplied.filter((one) => one.index < index);
   }

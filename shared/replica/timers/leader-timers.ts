@@ -1,13 +1,29 @@
+import type { Raft } from "../../raft/raft.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
 import type { Payload } from "../../storage/entry.ts";
 import { SESSION_SCHEMA } from "../../storage/entry.ts";
 import type { Due } from "../deadline-queue.ts";
 import { DeadlineQueue } from "../deadline-queue.ts";
-import type { Uses } from "../node-context.ts";
-import type { ReadIndexQueue } from "../reads/read-index-queue.ts";
+import type { DurableView } from "../durable-view.ts";
+import type { LogClock } from "../log/log-clock.ts";
+import type { LogTail } from "../log/log-tail.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Clock } from "../ports.ts";
+import type { Reads } from "../reads/reads.ts";
+import type { EventHandlers, Service } from "../services.ts";
+import type { Applier } from "../state-machine/applier.ts";
 import type { Timers } from "../state-machine/state-machine.ts";
 
-type TimersContext = Uses<"applier" | "clock" | "options" | "raft" | "tail" | "entryTime" | "view">;
+interface TimersParts {
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly durable: DurableView;
+  readonly logClock: LogClock;
+  readonly options: ReplicaOptions;
+  readonly raft: Raft;
+  readonly reads: Reads;
+  readonly tail: LogTail;
+}
 
 interface RunningTimer extends Due {
   readonly name: string;
@@ -36,10 +52,20 @@ const ROUTINE = { maxHeartbeatMs: 100, minLeftMs: 15_000, minAgeMs: 3000, maxAge
  * log entry instead of changing the state, so the expiry takes effect at the same index on all nodes. A new leader restarts
  * all timers, because it cannot know when its predecessor renewed them.
  */
-export class LeaderTimers {
-  readonly #context: TimersContext;
-  readonly #reads: ReadIndexQueue;
-  /** The term in which this node runs the timers; 0 if it does not run them; -1 after `drop`, to force a reset. */
+export class LeaderTimers implements Service {
+  dueAt: number = Number.POSITIVE_INFINITY;
+  awaitedIndex: LogIndex = 0;
+  readonly on: EventHandlers = {
+    leader: () => this.#review(),
+    applyingStopped: () => this.#review(),
+    deadline: () => this.#confirmDeferred(),
+    erasing: () => {
+      this.#term = -1;
+      this.#review();
+    },
+  };
+  readonly #parts: TimersParts;
+  /** The term in which this node runs the timers; 0 if it does not run them; -1 after the state was erased, to force a reset. */
   #term: Term = 0;
   /** The running timers, by name. A timer is removed when its expiry entry is appended to the log. */
   readonly #running = new Map<string, RunningTimer>();
@@ -54,34 +80,37 @@ export class LeaderTimers {
   /** The routine renewals that wait for the next heartbeat. */
   #deferred: TimerRenewal[] = [];
 
-  constructor(context: TimersContext, reads: ReadIndexQueue) {
-    this.#context = context;
-    this.#reads = reads;
+  constructor(parts: TimersParts) {
+    this.#parts = parts;
   }
 
   get #timers(): Timers | undefined {
-    return this.#context.options.stateMachine.leaderTimers;
+    return this.#parts.options.stateMachine.leaderTimers;
   }
 
-  /**
-   * Whether any timer exists, such as a session's TTL. The cluster must not quiesce then: a quiesced leader may be evicted
-   * from memory, and the timers run only in its memory.
-   */
-  get hasTimers(): boolean {
+  /** The timers run only in the leader's memory. */
+  get keepsAwake(): boolean {
     return (this.#timers?.running.size ?? 0) > 0;
   }
 
-  /** The monotonic time at which `proposeDue` next has work to do. */
-  get deadline(): number {
-    return this.#lastExpiryIndex > this.#context.applier.applied
-      ? Number.POSITIVE_INFINITY
-      : this.#queue.deadline;
+  /** Has `applied` called in this turn. */
+  #review(): void {
+    this.awaitedIndex = 0;
+  }
+
+  #plan(): void {
+    const { applier, raft } = this.#parts;
+    const isExpiring = this.#lastExpiryIndex > applier.applied;
+    this.dueAt = isExpiring ? Number.POSITIVE_INFINITY : this.#queue.deadline;
+    if (this.#term <= 0) this.awaitedIndex = this.#term < 0 ? 0 : raft.leadsFrom;
+    else if (isExpiring) this.awaitedIndex = this.#lastExpiryIndex;
+    else this.awaitedIndex = this.#confirmed.length > 0 ? 0 : Number.POSITIVE_INFINITY;
   }
 
   /** Returns the time until the timer expires, or null if this node does not run that timer. */
   timeLeftMs(name: string): number | null {
     const running = this.#running.get(name);
-    return running === undefined ? null : Math.max(0, running.deadline - this.#context.clock.now());
+    return running === undefined ? null : Math.max(0, running.deadline - this.#parts.clock.now());
   }
 
   /**
@@ -90,7 +119,7 @@ export class LeaderTimers {
    * must not be restarted.
    */
   #syncWithLeadership(): boolean {
-    const { raft, applier } = this.#context;
+    const { raft, applier } = this.#parts;
     const isActive = applier.applied >= raft.leadsFrom && applier.problem === null;
     const term = isActive ? raft.term : 0;
     if (term === this.#term) return isActive;
@@ -103,14 +132,15 @@ export class LeaderTimers {
     this.#deferred = [];
     const timers = this.#timers;
     if (timers === undefined) return isActive;
-    timers.onChange = isActive ? (name) => this.#restart(name) : null;
+    timers.onChange = isActive ? (name) => this.#follow(name) : null;
     if (isActive) for (const name of timers.running.keys()) this.#restart(name);
     return isActive;
   }
 
-  /** Invalidates all running timers. Called before the state machine is erased. */
-  drop(): void {
-    this.#term = -1;
+  /** Handles a timer that an entry has added or removed. */
+  #follow(name: string): void {
+    this.#restart(name);
+    this.#review();
   }
 
   #restart(name: string, durationMs = this.#timers?.running.get(name)): void {
@@ -118,7 +148,7 @@ export class LeaderTimers {
     if (previous !== undefined) this.#queue.remove(previous);
     this.#running.delete(name);
     if (durationMs === undefined) return;
-    const { clock } = this.#context;
+    const { clock } = this.#parts;
     const running = { name, deadline: clock.now() + durationMs + (clock.maxErrorMs ?? 0), position: -1 };
     this.#running.set(name, running);
     this.#queue.add(running);
@@ -136,7 +166,9 @@ export class LeaderTimers {
    */
   renew(names: readonly string[], respond: (index: LogIndex) => void): void {
     if (!this.#syncWithLeadership()) return;
-    const { raft, view } = this.#context;
+    const { raft } = this.#parts;
+    const { view } = this.#parts.durable;
+    this.#review();
     const beatsSoon =
       !raft.quiet && view.peers.length > 0 && raft.settings.heartbeatMs <= ROUTINE.maxHeartbeatMs;
     if (beatsSoon && names.every((name) => this.#isRoutine(name))) this.#deferred.push({ names, respond });
@@ -149,22 +181,29 @@ export class LeaderTimers {
     return leftMs >= ROUTINE.minLeftMs && ageMs >= ROUTINE.minAgeMs && ageMs <= ROUTINE.maxAgeMs;
   }
 
-  /** Starts the confirmation of the routine renewals. Called at each deadline of the core, and so before each heartbeat. */
-  confirmDeferred(): void {
+  /** Starts the confirmation of the routine renewals. The heartbeat that follows confirms them. */
+  #confirmDeferred(): void {
     if (this.#deferred.length === 0 || !this.#syncWithLeadership()) return;
     for (const { names, respond } of this.#deferred.splice(0)) this.#confirm(names, respond);
   }
 
   #confirm(names: readonly string[], respond: (index: LogIndex) => void): void {
-    const { clock } = this.#context;
+    const { clock, reads } = this.#parts;
     this.#restartIfRunning(names);
+    this.#review();
     const term = this.#term;
     // A majority must confirm this leader. Otherwise a leader that was deposed during a pause could renew a timer that its
     // successor has expired. The read also waits for every destroy that has been acknowledged.
     const resolve = () => {
       if (this.#term === term) this.#confirmed.push({ names, respond });
+      this.#review();
     };
-    this.#reads.add({ deadline: clock.now() + CONFIRM_TIMEOUT_MS, resolve, reject: () => undefined });
+    reads.add({ deadline: clock.now() + CONFIRM_TIMEOUT_MS, resolve, reject: () => undefined });
+  }
+
+  applied(): void {
+    if (this.#syncWithLeadership()) this.#respond();
+    this.#plan();
   }
 
   /**
@@ -173,9 +212,8 @@ export class LeaderTimers {
    *
    * The timers are restarted here, so that a slow confirmation does not shorten them.
    */
-  noticeApplied(): void {
-    if (!this.#syncWithLeadership() || this.#confirmed.length === 0) return;
-    const { applied } = this.#context.applier;
+  #respond(): void {
+    const { applied } = this.#parts.applier;
     if (this.#lastExpiryIndex > applied) return;
     for (const { names, respond } of this.#confirmed.splice(0)) {
       this.#restartIfRunning(names);
@@ -187,9 +225,13 @@ export class LeaderTimers {
    * Appends one log entry for the expired timers. Unlike a client's command, it has no origin and is never resent to a later
    * leader, which may have renewed those timers.
    */
-  proposeDue(now: number): void {
-    if (!this.#syncWithLeadership() || now < this.deadline) return;
-    const { raft, tail, entryTime } = this.#context;
+  run(now: number): void {
+    const { applier, raft, tail } = this.#parts;
+    this.#review();
+    if (!this.#syncWithLeadership() || this.#lastExpiryIndex > applier.applied) return;
+    // A renewal in this turn may have restarted the timer that was due.
+    if (now < this.#queue.deadline) return;
+    const { entryTime } = this.#parts.logClock;
     const taken: string[] = [];
     const bytes = this.#timers!.expiry(this.#takeDue(now, taken));
     const data: Payload = { time: tail.nextTime(entryTime), origin: null, schema: SESSION_SCHEMA, bytes };

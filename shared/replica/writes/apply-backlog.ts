@@ -9,9 +9,6 @@ import { DEFAULT_BACKLOG_LIMITS } from "../defaults.ts";
 const RECENT_MS = 250;
 /** The bound grows at most this much, because the next changes may cost far more than the recent ones. */
 const MAX_GROWTH = 16;
-/** The keys under a prefix are counted up to this number, which lets a leader append 8 commands on large prefixes at once. */
-export const MAX_KEYS_PER_PREFIX = 512;
-
 /**
  * Measures the commands that a leader has appended but not yet applied. Reads and renewals wait for all committed entries, so
  * further commands stay out of the log while the backlog is full.

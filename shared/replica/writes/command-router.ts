@@ -1,139 +1,156 @@
 import type { RaftLiteError } from "../../errors.ts";
-import type { NodeConditions } from "../../health/conditions.ts";
-import type { Peers } from "../../node/peers.ts";
-import { IMPORT_SCHEMA } from "../../programs/objects/command-runner.ts";
 import { generationOf, hasNode } from "../../raft/configuration.ts";
-import type { NodeId, Term } from "../../raft/types.ts";
-import type { IdempotencyKey, Origin, Payload } from "../../storage/entry.ts";
-import { originOfCall } from "../../storage/entry.ts";
+import type { Raft } from "../../raft/raft.ts";
+import type { NodeId } from "../../raft/types.ts";
+import type { Origin } from "../../storage/entry.ts";
+import type { IncarnationHistory } from "../../storage/incarnation-history.ts";
+import type { LogStore } from "../../storage/log-store.ts";
 import { DEFAULT_MAX_WAITING_BYTES } from "../defaults.ts";
-import type { Forward, ForwardResult } from "../messages.ts";
-import type { Uses } from "../node-context.ts";
-import type { BlockingReads } from "../reads/blocking-reads.ts";
-import type { ReadIndexQueue } from "../reads/read-index-queue.ts";
+import type { DurableView } from "../durable-view.ts";
+import type { Lifecycle } from "../hibernation.ts";
+import type { KnownLeader } from "../known-leader.ts";
+import type { LogClock } from "../log/log-clock.ts";
+import type { LogTail } from "../log/log-tail.ts";
+import type { Forward, ForwardResponse, ForwardResult } from "../messages.ts";
+import type { Availability, Members, Outbox, PeerFacts } from "../neighbors.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Policy } from "../policy.ts";
 import { deposedError, MAX_WAITING, overloadedError } from "../refusals.ts";
 import type { CommandOutcome } from "../requests.ts";
+import type { EventHandlers, Service } from "../services.ts";
+import type { Applier } from "../state-machine/applier.ts";
 import { WORK_PER_TURN } from "../state-machine/work.ts";
-import type { AdmissionPolicy, Appended } from "./admission-policy.ts";
+import type { Turns } from "../turns.ts";
+import type { Appender } from "./appender.ts";
 import { BYTES_PER_COMMAND, ForwardQueue } from "./forward-queue.ts";
+import type { Proposed, ProposedCommand } from "./leader-log.ts";
+import { LeaderLog } from "./leader-log.ts";
 import { outcomeOf } from "./open-rpcs.ts";
 import type { PendingCommand } from "./pending-command.ts";
-import type { PendingProposals } from "./pending-proposals.ts";
+import { PendingProposals } from "./pending-proposals.ts";
 import { ProposalBatcher } from "./proposal-batcher.ts";
-import { UnappliedCommands } from "./unapplied-commands.ts";
 
-type RouterContext = Uses<
-  "applier" | "incarnations" | "log" | "options" | "raft" | "schedule" | "tail" | "entryTime" | "view"
->;
-type RouterPeers = Pick<Peers, "directory" | "health" | "rpc">;
+interface RouterParts {
+  readonly appender: Appender;
+  readonly applier: Applier;
+  readonly availability: Availability;
+  readonly durable: DurableView;
+  readonly id: NodeId;
+  readonly incarnations: IncarnationHistory;
+  readonly knownLeader: KnownLeader;
+  readonly lifecycle: Lifecycle;
+  readonly log: LogStore;
+  readonly logClock: LogClock;
+  readonly members: Members;
+  readonly options: ReplicaOptions;
+  readonly outbox: Outbox;
+  readonly peerFacts: PeerFacts;
+  readonly policy: Policy;
+  readonly raft: Raft;
+  readonly tail: LogTail;
+  readonly turns: Turns;
+}
 
 const BOOTS_PER_GENERATION = 2 ** 32;
 
-interface WaitingClients {
-  readonly conditions: NodeConditions;
+/** Routes commands to the leader: into this node's own log, or to the node that leads. */
+export class CommandRouter implements Service {
+  readonly on: EventHandlers = {
+    leader: ({ isSameTerm }) => this.#followLeader(isSameTerm),
+    Forward: (forward, now) => this.#takeForward(forward, now),
+    ForwardResponse: (response, now) => this.commands.recordAnswer(this.#withoutRevocable(response), now),
+    rpcFailed: ({ messages, neverArrived }, now) => {
+      for (const message of messages)
+        if (message.type === "Forward") this.commands.recordFailedRpc(message, neverArrived, now);
+    },
+    reject: (errorOf) => this.commands.rejectAll(errorOf),
+  };
+  /** The commands of this node's clients. */
   readonly commands: PendingProposals;
-  readonly reads: ReadIndexQueue;
-  readonly blockingReads: BlockingReads;
-}
-
-type ProposedCommand = Pick<Payload, "schema" | "bytes"> & { readonly call?: IdempotencyKey | undefined };
-
-type Proposed = Appended | { readonly outcome: "applied" };
-
-/**
- * Routes commands and reads to the leader: into this node's own log, or to the node that leads. A leader appends a
- * command once, however often and by whichever path it arrives.
- */
-export class CommandRouter {
-  readonly #context: RouterContext;
-  readonly #peers: RouterPeers;
-  readonly #clients: WaitingClients;
+  readonly #parts: RouterParts;
   readonly #batcher: ProposalBatcher;
-  readonly #policy: AdmissionPolicy;
   #routedAt = 0;
-  #noticed: { readonly term: Term; readonly leader: NodeId | null; readonly leads: boolean } | null = null;
-  #served: { readonly term: Term; readonly leader: NodeId } = { term: 0, leader: "" };
-  /** At a leader: commands in the log that are not applied yet. A duplicate of one is not appended. */
-  #unapplied: UnappliedCommands | null = null;
+  /** null unless this node leads. */
+  #leaderLog: LeaderLog | null = null;
   /** The newest `Forward` message received from each node, so that a late duplicate is ignored. */
   readonly #forwards = new Map<
     NodeId,
     { readonly boot: number; readonly call: number; readonly floor: number }
   >();
   readonly #queued: ForwardQueue;
-  /** Whether the policy's backlog was full after the last command. New commands must then queue behind those that wait. */
+  /** Whether the backlog was full after the last command. New commands must then queue behind those that wait. */
   #isBraking = false;
   /** Whether this node's own commands get the next room in the backlog. They take turns with the forwarded ones. */
   #isOwnTurn = false;
 
-  constructor(context: RouterContext, peers: RouterPeers, clients: WaitingClients, policy: AdmissionPolicy) {
-    this.#policy = policy;
-    this.#context = context;
-    this.#peers = peers;
-    this.#clients = clients;
-    this.#batcher = new ProposalBatcher(context, clients.commands, peers.rpc);
+  constructor(parts: RouterParts) {
+    const { availability, durable, id, options, outbox } = parts;
+    this.#parts = parts;
+    this.commands = new PendingProposals(
+      id,
+      null,
+      () => availability.whyNoAnswer(),
+      (reason, command) => this.#outcomeOfRefusal(reason, command),
+    );
+    this.#batcher = new ProposalBatcher(parts, this.commands, outbox);
     // Leave room for all pending commands of every peer, because later commands would overtake a dropped one.
-    const { maxWaitingBytes = DEFAULT_MAX_WAITING_BYTES } = context.options;
-    const perPeer = maxWaitingBytes + MAX_WAITING * BYTES_PER_COMMAND;
-    this.#queued = new ForwardQueue(() => Math.max(1, context.view.peers.length) * perPeer);
+    const perPeer = (options.maxWaitingBytes ?? DEFAULT_MAX_WAITING_BYTES) + MAX_WAITING * BYTES_PER_COMMAND;
+    this.#queued = new ForwardQueue(() => Math.max(1, durable.view.peers.length) * perPeer);
   }
 
-  /** When to send the commands that the last loop turn held back. That time may already have passed. */
-  get deadline(): number {
-    const { holdUntil, hasUnsent } = this.#clients.commands;
-    if (!hasUnsent) return Number.POSITIVE_INFINITY;
-    const { role, leader } = this.#context.raft;
-    const forwards = role !== "Leader" && leader !== null;
-    const until = Math.max(holdUntil, forwards ? this.#peers.rpc.forwardsAt(leader) : this.#batcher.until);
+  get waiting(): number {
+    return this.commands.count;
+  }
+
+  get dueAt(): number {
+    const { deadline, hasUnsent } = this.commands;
+    return hasUnsent ? Math.min(deadline, this.#sendsAt) : deadline;
+  }
+
+  /** When to send the commands that the last turn held back. That time may already have passed. */
+  get #sendsAt(): number {
+    const { outbox, raft } = this.#parts;
+    const { role, leader } = raft;
+    const heldUntil = role !== "Leader" && leader !== null ? outbox.forwardsAt(leader) : this.#batcher.until;
+    const until = Math.max(this.commands.holdUntil, heldUntil);
     return until > this.#routedAt ? until : Number.POSITIVE_INFINITY;
   }
 
-  /** The last known leader and its term, for responses to clients. */
-  get served(): { readonly term: Term; readonly leader: NodeId } {
-    return this.#served;
+  /** Rejects the commands that have timed out, and requeues those that the leader has not answered. */
+  run(now: number): void {
+    this.commands.expire(now, this.#parts.durable.view.leader);
+    this.commands.retry(now, this.#parts.outbox.isForwarding);
   }
 
-  /** Handles a change of leader or term. Call it before `route`, because such a change alters the destination. */
-  noticeLeader(): void {
-    const { raft, tail, applier } = this.#context;
-    const { commands, reads, blockingReads } = this.#clients;
-    const { role, term, leader } = raft;
-    const leads = role === "Leader";
-    const known = this.#noticed;
-    if (known !== null && known.term === term && known.leader === leader && known.leads === leads) return;
-    this.#noticed = { term, leader, leads };
-    if (leader !== null) this.#served = { term, leader };
+  #followLeader(isSameTerm: boolean): void {
     // If the term is unchanged, do not resend commands that are still in flight. A follower on a slow link may have missed
     // heartbeats and then found the same leader again.
-    commands.recordLeaderChange(known?.term === term ? this.#peers.rpc.isForwarding : undefined);
-    reads.recordLeaderChange();
-    blockingReads.endAll("leader-change");
-    this.#policy.recordLeaderChange();
-    this.#unapplied = null;
-    if (role !== "Leader") return;
-    this.#unapplied = new UnappliedCommands();
-    // Collect the unapplied commands in the log, so that this new leader does not append a retry of one again. Entries that
-    // are only being replayed after a restart are left out. A retry of one of those may be appended, but is skipped as a
-    // duplicate when it is applied.
-    for (const entry of tail.range(Math.max(applier.passed, applier.reportedIndex) + 1, tail.lastIndex)) {
-      const { origin } = entry.data;
-      if (origin === null) continue;
-      this.#unapplied.add(origin, entry.index);
-      this.#policy.recordUnapplied(entry.data, entry.index);
-    }
+    this.commands.recordLeaderChange(isSameTerm ? this.#parts.outbox.isForwarding : undefined);
+    this.#leaderLog = this.#parts.raft.role === "Leader" ? new LeaderLog(this.#parts) : null;
+  }
+
+  /**
+   * Removes the "appended" results from the leader's response if the leader can restart within its term. Such a restart may
+   * lose appended commands unnoticed. Without the results, this node keeps resending the commands until they are applied.
+   * See `Lifecycle.resumesLeadership`.
+   */
+  #withoutRevocable(response: ForwardResponse): ForwardResponse {
+    if (!this.#parts.lifecycle.resumesLeadership) return response;
+    return { ...response, results: response.results.filter(({ outcome }) => outcome !== "appended") };
   }
 
   /** Returns the answer to a command that the leader's policy has kept out of the log, or undefined for other reasons. */
-  outcomeOfRefusal(reason: string, command: PendingCommand): CommandOutcome | undefined {
-    const { applier, entryTime, tail } = this.#context;
-    const result = this.#policy.resultOf(reason, command);
+  #outcomeOfRefusal(reason: string, command: PendingCommand): CommandOutcome | undefined {
+    const { applier, tail } = this.#parts;
+    const { entryTime } = this.#parts.logClock;
+    const result = this.#parts.policy.resultOf?.(reason, command);
     if (result === undefined) return undefined;
     const index = applier.applied;
     const commandIndex = tail.commandIndexAfter(index) - 1;
     return {
       index,
       ordinal: commandIndex,
-      ...this.#served,
+      ...this.#parts.knownLeader.served,
       result,
       ...(command.call && { time: entryTime }),
     };
@@ -141,18 +158,16 @@ export class CommandRouter {
 
   /** At a leader, lets a new command wait for the next one. See `ProposalBatcher.defer`. */
   defer(command: PendingCommand, now: number): void {
-    if (this.#context.raft.role === "Leader") this.#batcher.defer(command, now);
+    if (this.#parts.raft.role === "Leader") this.#batcher.defer(command, now);
   }
 
-  /** Sends the waiting reads and commands to the leader, which may be this node. */
+  /** Sends the waiting commands to the leader, which may be this node. */
   route(now: number): void {
-    const { raft } = this.#context;
-    const { commands, reads } = this.#clients;
-    const { role, leader } = raft;
+    const { commands } = this;
+    const { role, leader } = this.#parts.raft;
     this.#routedAt = now;
-    if (reads.isDue(now) && leader !== null) raft.step({ type: "read", readId: reads.start(now) }, now);
     // No timer is needed to resume, because applying a change schedules another loop turn.
-    if (this.#policy.isPaused) return;
+    if (this.#parts.policy.handlers?.isPaused) return;
 
     // Forwarded commands come first. Behind the brake, they take turns with this node's own.
     if (this.#isBraking) this.#resume(now);
@@ -165,26 +180,25 @@ export class CommandRouter {
 
   /** Whether a leader's own commands wait: for the brake, for their origin, for the policy, or for a larger batch. */
   #holdsOwn(now: number): boolean {
-    if (this.#isBraking || this.#clients.commands.boot === null) return true;
-    return this.#policy.isWaiting || this.#batcher.holds(now);
+    if (this.#isBraking || this.commands.boot === null) return true;
+    return this.#parts.policy.handlers?.isWaiting || this.#batcher.holds(now);
   }
 
   /** Sends this node's commands to the leader, and rejects those that must not be forwarded. */
   #forwardOwn(leader: NodeId | null, now: number): void {
-    const { commands, conditions } = this.#clients;
-    const { rpc, directory, health } = this.#peers;
+    const { commands } = this;
+    const { availability, members, outbox, peerFacts, raft } = this.#parts;
     commands.rejectStaying((outcome): RaftLiteError => {
-      const address = leader && directory.known.addressOf(leader);
-      return deposedError(outcome, leader, address, () => conditions.whyNoLeader());
+      const address = leader && members.addressOf(leader);
+      return deposedError(outcome, leader, address, () => availability.whyNoLeader());
     });
     // Commands wait here until an RPC can be sent, so that one RPC carries all of them.
-    if (leader === null || commands.boot === null || now < rpc.forwardsAt(leader)) return;
+    if (leader === null || commands.boot === null || now < outbox.forwardsAt(leader)) return;
     // Send smaller batches while RPCs fail. The last batch may have been too large for a proxy, and a leader of an earlier
     // release does not accept an RPC in parts.
-    const share = health.problemAt(directory.known.addressOf(leader) ?? "") === null ? 1 : 1 / 4;
-    const batch = commands.takeUnsent(share * this.#context.raft.settings.maxMessageBytes);
-    if (batch.length > 0)
-      rpc.post(commands.forward(batch, leader, directory.known.reports.get(leader)?.run, now), false);
+    const share = peerFacts.hasFailures(leader) ? 1 / 4 : 1;
+    const batch = commands.takeUnsent(share * raft.settings.maxMessageBytes);
+    if (batch.length > 0) outbox.post(commands.forward(batch, leader, members.runOf(leader), now), false);
   }
 
   /**
@@ -193,20 +207,22 @@ export class CommandRouter {
    * node is in a committed configuration, because the offset may still change.
    */
   #originBoot(): number | null {
-    const { raft, log } = this.#context;
+    const { raft, log } = this.#parts;
     const configuration = raft.committedConfiguration;
     if (configuration === undefined || !hasNode(configuration, log)) return null;
     return generationOf(configuration, log.id) * BOOTS_PER_GENERATION + log.boot;
   }
 
   #mayProposeOwn(now: number): boolean {
-    const { boot, holdUntil } = this.#clients.commands;
-    return this.#unapplied !== null && boot !== null && now >= holdUntil && !this.#policy.isWaiting;
+    const { boot, holdUntil } = this.commands;
+    return (
+      this.#leaderLog !== null && boot !== null && now >= holdUntil && !this.#parts.policy.handlers?.isWaiting
+    );
   }
 
   /** Fills the room that applying has made in the backlog. */
   #resume(now: number): void {
-    if (this.#policy.isFull(now)) return;
+    if (this.#leaderLog?.isFull(now)) return;
     this.#isBraking = false;
     this.#isOwnTurn = !this.#isOwnTurn;
     if (this.#isOwnTurn && this.#mayProposeOwn(now)) this.#proposeOwn(now);
@@ -214,14 +230,14 @@ export class CommandRouter {
   }
 
   #proposeOwn(now: number): void {
-    const { commands } = this.#clients;
-    const maxWork = this.#policy.work + WORK_PER_TURN;
+    const { commands } = this;
+    const maxWork = this.#work + WORK_PER_TURN;
     let appended = 0;
     let last = 0;
     for (const pending of commands.takeUnsent(Number.POSITIVE_INFINITY)) {
-      if (this.#isBraking || this.#policy.work >= maxWork) {
+      if (this.#isBraking || this.#work >= maxWork) {
         commands.keepUnsent(pending);
-        if (!this.#isBraking) this.#context.schedule();
+        if (!this.#isBraking) this.#parts.turns.schedule();
         continue;
       }
       const result = this.#propose(commands.origin(pending), pending, now);
@@ -241,14 +257,16 @@ export class CommandRouter {
   }
 
   /** Handles forwarded commands. The response has each one's outcome, as far as this incarnation knows it. */
-  takeForward(forward: Forward, now: number): void {
+  #takeForward(forward: Forward, now: number): void {
+    const { knownLeader, policy, raft } = this.#parts;
+    raft.step({ type: "wake" }, now);
     const { from, boot, call, toRun, commands } = forward;
-    const { run } = this.#context.incarnations;
+    const { run } = this.#parts.incarnations;
     if (toRun !== undefined && toRun !== run) return;
     const newest = this.#forwards.get(from);
     if (newest && (newest.boot > boot || (newest.boot === boot && newest.call >= call))) return;
     this.#forwards.set(from, { boot, call, floor: commands[0]?.floor ?? 0 });
-    this.noticeLeader();
+    knownLeader.notice(now);
     // Deferred commands came first, so they must precede the forwarded ones in the log.
     if (this.#batcher.hasDeferred && this.#mayProposeOwn(now)) this.#proposeOwn(now);
     // Stop holding back this leader's own commands for batching. The forwarded commands cause an RPC to each follower now,
@@ -256,7 +274,7 @@ export class CommandRouter {
     this.#batcher.end();
     const results: ForwardResult[] = [];
     // Only a limited number of handlers run in each turn, so their commands always queue.
-    if (!this.#policy.runsHandlers && this.#queued.isEmpty)
+    if (policy.handlers === undefined && this.#queued.isEmpty)
       for (const command of commands) {
         if (this.#isBraking) break;
         results.push(this.#proposeForwarded(forward, command, now));
@@ -266,10 +284,10 @@ export class CommandRouter {
   }
 
   #proposeQueued(now: number): void {
-    const maxWork = this.#policy.work + WORK_PER_TURN;
+    const maxWork = this.#work + WORK_PER_TURN;
     while (!this.#queued.isEmpty && !this.#isBraking) {
-      if (this.#policy.work >= maxWork) {
-        this.#context.schedule();
+      if (this.#work >= maxWork) {
+        this.#parts.turns.schedule();
         return;
       }
       const done = this.#queued.proposeNext((forward, command) =>
@@ -285,47 +303,41 @@ export class CommandRouter {
     now: number,
   ): ForwardResult {
     const { sequence, floor } = command;
-    if (command.schema === IMPORT_SCHEMA) return { sequence, outcome: "refused", reason: "forbidden" };
+    const { policy } = this.#parts;
+    if (policy.isLocal?.(command.schema)) return { sequence, outcome: "refused", reason: "forbidden" };
     // Drop a command that timed out at its sender while it waited here, or an overload would delay later commands for ever
     // longer. One with an idempotency key keeps its place, because applying it answers the client's retry.
     const newest = this.#forwards.get(from);
-    const mayDrop = this.#unapplied !== null && !this.#policy.runsHandlers && command.call === undefined;
+    const mayDrop = this.#leaderLog !== null && policy.handlers === undefined && command.call === undefined;
     if (mayDrop && newest?.boot === boot && sequence < newest.floor)
       return { sequence, outcome: "refused", reason: "abandoned" };
     return { sequence, ...this.#propose({ node: from, boot, sequence, floor }, command, now) };
   }
 
   #respond({ from, to, boot, call }: Forward, results: readonly ForwardResult[]): void {
-    const { run } = this.#context.incarnations;
-    this.#peers.rpc.post({ type: "ForwardResponse", from: to, to: from, boot, call, run, results }, false);
+    const { run } = this.#parts.incarnations;
+    this.#parts.outbox.post({ type: "ForwardResponse", from: to, to: from, boot, call, run, results }, false);
   }
 
-  /** Appends a command unless it is in the log already. */
-  #propose(from: Origin, { schema, bytes, call }: ProposedCommand, now: number): Proposed {
-    const { raft, applier, tail, entryTime } = this.#context;
-    if (this.#unapplied === null) return { outcome: "refused", reason: "not-leader" };
-    const origin = call === undefined ? from : originOfCall(call);
-    const isApplied =
-      call === undefined ? applier.dedup.has(origin) : applier.dedup.calls.indexOf(call.id) !== undefined;
-    if (isApplied) return { outcome: "applied" };
-    const known = this.#unapplied.indexOf(origin);
-    if (known !== undefined) return { outcome: "appended", index: known, term: raft.term };
-    const data: Payload = { time: tail.nextTime(entryTime), origin, schema, bytes };
-    const result = this.#policy.append(data, from.node === raft.settings.id ? undefined : from.node, now);
-    if (result.outcome !== "appended") return result;
-    this.#unapplied.add(origin, result.index);
-    this.#policy.recordUnapplied(data, result.index);
-    this.#isBraking = this.#policy.isFull(now);
+  #propose(from: Origin, command: ProposedCommand, now: number): Proposed {
+    const leaderLog = this.#leaderLog;
+    if (leaderLog === null) return { outcome: "refused", reason: "not-leader" };
+    const result = leaderLog.propose(from, command, now);
+    if (result.outcome === "appended") this.#isBraking = leaderLog.isFull(now);
     return result;
   }
 
-  /** Stops tracking commands up to the applied index: `CommandDedup` has them now. */
+  /** The cost of the handlers that this leader has run so far. */
+  get #work(): number {
+    return this.#parts.policy.handlers?.work ?? 0;
+  }
+
+  /** Call it after entries were applied, and their clients answered. */
   noticeApplied(now: number): void {
-    const { applier } = this.#context;
-    this.#unapplied?.release(applier.passed);
-    if (this.#isBraking) this.#context.schedule();
-    this.#clients.commands.recordApplied(applier.applied, applier.appliedTerm);
+    const { applier, turns } = this.#parts;
+    this.#leaderLog?.noticeApplied(now);
+    if (this.#isBraking) turns.schedule();
+    this.commands.recordApplied(applier.applied, applier.appliedTerm);
     this.#batcher.noticeApplied(now);
-    this.#policy.noticeApplied(now);
   }
 }

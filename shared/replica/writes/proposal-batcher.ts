@@ -1,10 +1,16 @@
-import type { RpcClient } from "../../peers/rpc-client.ts";
 import type { LogIndex } from "../../raft/types.ts";
-import type { Uses } from "../node-context.ts";
+import type { Outbox } from "../neighbors.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Applier } from "../state-machine/applier.ts";
+import type { Turns } from "../turns.ts";
 import type { PendingCommand } from "./pending-command.ts";
 import type { PendingProposals } from "./pending-proposals.ts";
 
-type BatcherContext = Uses<"applier" | "options" | "schedule">;
+interface BatcherParts {
+  readonly applier: Applier;
+  readonly options: ReplicaOptions;
+  readonly turns: Turns;
+}
 
 /** Commands are not held back above these limits: the batches are large already, and it is faster to have several in flight. */
 const MAX_COMMANDS = 128;
@@ -35,9 +41,9 @@ const DEFER_MS = 25;
  * A deferrable command waits for the next command even at an idle leader. The order of the commands does not change.
  */
 export class ProposalBatcher {
-  readonly #context: BatcherContext;
+  readonly #parts: BatcherParts;
   readonly #commands: PendingProposals;
-  readonly #rpc: RpcClient;
+  readonly #outbox: Outbox;
   /** The last log index of the previous batch. Null if that batch is applied, or if no command has to wait for it. */
   #awaited: LogIndex | null = null;
   #until = Number.NEGATIVE_INFINITY;
@@ -53,10 +59,10 @@ export class ProposalBatcher {
   /** The end of their wait. Null once another command has come, or the time is over. */
   #deferredUntil: number | null = null;
 
-  constructor(context: BatcherContext, commands: PendingProposals, rpc: RpcClient) {
-    this.#context = context;
+  constructor(parts: BatcherParts, commands: PendingProposals, outbox: Outbox) {
+    this.#parts = parts;
     this.#commands = commands;
-    this.#rpc = rpc;
+    this.#outbox = outbox;
   }
 
   /** The latest time until which commands are held back for batching. */
@@ -70,7 +76,7 @@ export class ProposalBatcher {
 
   /** Records that a new command is not urgent, so that it starts no batch of its own for `DEFER_MS`. */
   defer(command: PendingCommand, now: number): void {
-    if (this.#context.options.busyCommands === undefined) return;
+    if (this.#parts.options.busyCommands === undefined) return;
     if (this.#deferred.push(command) === 1) this.#deferredUntil = now + DEFER_MS;
   }
 
@@ -85,14 +91,14 @@ export class ProposalBatcher {
       this.#deferredUntil = null;
     }
     const { count, bytes } = this.#commands;
-    const pacedUntil = this.#pacedUntil ?? this.#rpc.majorityPacedUntil;
+    const pacedUntil = this.#pacedUntil ?? this.#outbox.majorityPacedUntil;
     this.#pacedUntil = pacedUntil !== null && now < pacedUntil ? pacedUntil : null;
     if (pacedUntil !== null) return now < pacedUntil;
     if (now >= this.#until || count > MAX_COMMANDS || bytes > MAX_BYTES) return false;
     if (this.#awaited !== null) return true;
     if (count <= this.#seen) return false;
     this.#seen = count;
-    this.#context.schedule();
+    this.#parts.turns.schedule();
     return true;
   }
 
@@ -102,7 +108,7 @@ export class ProposalBatcher {
    */
   recordGroup(count: number, last: LogIndex, now: number): void {
     this.end();
-    if (count < (this.#context.options.busyCommands ?? Number.POSITIVE_INFINITY)) return;
+    if (count < (this.#parts.options.busyCommands ?? Number.POSITIVE_INFINITY)) return;
     this.#awaited = last;
     this.#until = now + TIMEOUT_MS;
   }
@@ -112,11 +118,11 @@ export class ProposalBatcher {
    * so that they no longer count as pending.
    */
   noticeApplied(now: number): void {
-    if (this.#awaited === null || this.#context.applier.applied < this.#awaited) return;
+    if (this.#awaited === null || this.#parts.applier.applied < this.#awaited) return;
     this.#awaited = null;
     this.#seen = this.#commands.count;
     this.#until = now + LINGER_MS;
-    if (this.#commands.hasUnsent) this.#context.schedule();
+    if (this.#commands.hasUnsent) this.#parts.turns.schedule();
   }
 
   /** Stops holding commands back, until the next large batch. */

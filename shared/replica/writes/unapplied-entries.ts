@@ -1,10 +1,12 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { Payload, UncountedEntry } from "../../storage/entry.ts";
-import type { Uses } from "../node-context.ts";
+import type { RaftReader } from "../core.ts";
+import type { LogTail } from "../log/log-tail.ts";
+import type { Applier } from "../state-machine/applier.ts";
 
 /** Yields a leader's unapplied commands from `first` to `last`, including those of this turn, which `tail` still lacks. */
 export function* unappliedEntries(
-  { applier, raft, tail }: Uses<"applier" | "raft" | "tail">,
+  { applier, raft, tail }: { readonly applier: Applier; readonly raft: RaftReader; readonly tail: LogTail },
   first: LogIndex = 0,
   last: LogIndex = raft.lastIndex,
 ): Generator<UncountedEntry, void> {

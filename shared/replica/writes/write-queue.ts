@@ -5,20 +5,33 @@ import type { Due } from "../deadline-queue.ts";
 import { DeadlineQueue } from "../deadline-queue.ts";
 import type { WriteQueueLimits } from "../defaults.ts";
 import { DEFAULT_MAX_WAITING_BYTES, DEFAULT_WRITE_QUEUE_LIMITS } from "../defaults.ts";
-import type { Uses } from "../node-context.ts";
-import { MAX_WAITING } from "../refusals.ts";
+import type { DurableView } from "../durable-view.ts";
+import type { Availability } from "../neighbors.ts";
+import type { Load } from "../observe/load.ts";
+import type { ReplicaOptions } from "../options.ts";
+import type { Policy } from "../policy.ts";
+import type { Clock } from "../ports.ts";
+import { MAX_WAITING, queueTimeoutError } from "../refusals.ts";
 import type { CommandOutcome, RequestOptions, StartWrite } from "../requests.ts";
+import type { EventHandlers, Service } from "../services.ts";
+import type { Applier } from "../state-machine/applier.ts";
 import type { Command } from "../state-machine/command.ts";
-import type { StoreKind } from "../state-machine/kind.ts";
-import { MAX_KEYS_PER_PREFIX } from "./apply-backlog.ts";
+import type { Turns } from "../turns.ts";
 import type { LoadSample } from "./write-window.ts";
 import { WriteWindow } from "./write-window.ts";
 
-type WriteQueueContext = Uses<"applier" | "busyMs" | "clock" | "kind" | "options" | "schedule"> & {
-  longestTurnWaitMs: number;
-};
+interface WriteQueueParts {
+  readonly applier: Applier;
+  readonly availability: Availability;
+  readonly clock: Clock;
+  readonly durable: DurableView;
+  readonly load: Load;
+  readonly options: ReplicaOptions;
+  readonly policy: Policy;
+  readonly turns: Turns;
+}
 
-/** Writing this many bytes costs about as much as changing one key. */
+/** Writing this many bytes costs about as much as one change. */
 const BYTES_PER_CHANGE = 1024;
 /** The typical size of an operation in a batch. */
 const BYTES_PER_OPERATION = 64;
@@ -46,21 +59,21 @@ export interface Tally {
 }
 
 /**
- * Holds large writes to the key-value store back before the node accepts them, so that small writes, reads and renewals need
+ * Holds large writes that may wait (`RequestOptions.mayWait`) back before the node accepts them, so that small writes, reads and renewals need
  * not wait for a whole bulk load. Large writes leave in order of arrival, as the `WriteWindow` allows. A small write waits only
  * for the writes that are ahead of it on its own connection.
  *
  * A waiting write has no sequence number and is in no log, so it can always fail with the outcome `none`.
  */
-export class WriteQueue {
+export class WriteQueue implements Service {
+  waiting = 0;
+  dueAt: number = Number.POSITIVE_INFINITY;
+  pollAt: number = Number.POSITIVE_INFINITY;
+  readonly on: EventHandlers = { reject: (errorOf) => this.#rejectAll(errorOf("none")) };
   /** The waiting writes of each size. They count against separate limits, so that large writes cannot crowd out small ones. */
   readonly large: Tally = { count: 0, bytes: 0 };
   readonly small: Tally = { count: 0, bytes: 0 };
-  /** The reads and renewals that the node has begun. */
-  reads = 0;
-  readonly #context: WriteQueueContext;
-  /** undefined if a program wraps the store. Writes are then judged by their bytes alone. */
-  readonly #store: StoreKind | undefined;
+  readonly #parts: WriteQueueParts;
   readonly #limits: WriteQueueLimits;
   readonly #window: WriteWindow;
   #bytesInFlight = 0;
@@ -72,29 +85,24 @@ export class WriteQueue {
   readonly #ofConnections = new Map<object, Set<WaitingWrite>>();
   readonly #ofCalls = new Map<string, Set<WaitingWrite>>();
 
-  constructor(context: WriteQueueContext) {
-    this.#context = context;
-    this.#store = context.kind.type === "store" ? context.kind : undefined;
-    this.#limits = context.options.writeQueueLimits ?? DEFAULT_WRITE_QUEUE_LIMITS;
+  constructor(parts: WriteQueueParts) {
+    this.#parts = parts;
+    this.#limits = parts.options.writeQueueLimits ?? DEFAULT_WRITE_QUEUE_LIMITS;
     this.#window = new WriteWindow(this.#limits);
-  }
-
-  get size(): number {
-    return this.large.count + this.small.count;
-  }
-
-  get deadline(): number {
-    return this.#waiting.deadline;
   }
 
   isLarge(command: Command): boolean {
     const { smallBytes, smallOperations } = this.#limits;
-    return command.bytes.length > smallBytes || this.#store?.hasFewKeys(command, smallOperations) === false;
+    return (
+      command.bytes.length > smallBytes || this.#parts.policy.isLarge?.(command, smallOperations) === true
+    );
   }
 
-  /** Whether a waiting write is ahead of a new one on its connection. */
-  hasWritesOf(connection: object): boolean {
-    return this.#ofConnections.has(connection);
+  /** Returns as what a new write must wait here, or null if it need not. A small one waits behind its connection's writes. */
+  lineOf(command: Command, { mayWait, waitedMs, connection }: RequestOptions): "large" | "small" | null {
+    if (!mayWait || waitedMs !== undefined) return null;
+    if (this.isLarge(command)) return "large";
+    return connection !== undefined && this.#ofConnections.has(connection) ? "small" : null;
   }
 
   /** A small write must have writes ahead of it on its connection. */
@@ -103,7 +111,7 @@ export class WriteQueue {
       const { connection, call, timeoutMs } = queued.options;
       const write = {
         ...queued,
-        deadline: this.#context.clock.now() + timeoutMs,
+        deadline: this.#parts.clock.now() + timeoutMs,
         position: -1,
         resolve,
         reject,
@@ -114,14 +122,14 @@ export class WriteQueue {
       if (connection !== undefined)
         this.#ofConnections.getOrInsertComputed(connection, () => new Set()).add(write);
       if (call !== undefined) this.#ofCalls.getOrInsertComputed(call.id, () => new Set()).add(write);
-      this.#context.schedule();
+      this.#parts.turns.schedule();
     });
   }
 
   /** Counts a large command that has left the queue against the window, until it has an outcome. */
   track(command: Command, { timeoutMs, waitedMs = 0 }: RequestOptions, outcome: Promise<unknown>): void {
     const { length } = command.bytes;
-    const changes = this.#store?.changesIn(command, MAX_KEYS_PER_PREFIX) ?? length / BYTES_PER_OPERATION;
+    const changes = this.#parts.policy.changesIn?.(command) ?? length / BYTES_PER_OPERATION;
     const cost = changes + Math.ceil(length / BYTES_PER_CHANGE);
     const inFlight = this.#window.begin(cost, this.#takeSample());
     this.#bytesInFlight += length;
@@ -131,7 +139,7 @@ export class WriteQueue {
       this.#window.end(inFlight, sample, hasSucceeded);
       if (!hasSucceeded && waitedMs > timeoutMs && sample.now >= inFlight.now + timeoutMs)
         this.#overloadedUntil = sample.now + OVERLOAD_MS;
-      if (this.#line.size > 0) this.#context.schedule();
+      if (this.#line.size > 0) this.#parts.turns.schedule();
     };
     outcome.then(end(true), end(false));
   }
@@ -145,18 +153,19 @@ export class WriteQueue {
     outcome.then(end, end);
   }
 
-  /** Rejects the writes that have timed out, and starts those that have room. Call it in each loop turn while writes wait. */
-  poll(now: number, timeoutError: () => RaftLiteError): void {
+  /** Rejects the writes that have timed out, and starts those that have room. */
+  poll(now: number): void {
+    const { availability, durable } = this.#parts;
     for (let due = this.#waiting.takeDue(now); due !== undefined; due = this.#waiting.takeDue(now)) {
       this.#remove(due);
-      due.reject(timeoutError());
+      due.reject(queueTimeoutError(durable.view.leader, availability.whyNoAnswer()));
       this.#leaveLine(due, now);
     }
     let parsedBytes = 0;
     for (const write of this.#line) {
       if (!this.#hasRoom) return;
       if (parsedBytes >= PARSED_BYTES_PER_TURN) {
-        this.#context.schedule();
+        this.#parts.turns.schedule();
         return;
       }
       if (!this.#isTooLate(write, now)) {
@@ -170,14 +179,14 @@ export class WriteQueue {
   /** Answers the waiting retries of a call that has just been applied. */
   noticeApplied({ data }: LogEntry, now: number): void {
     const id = callOf(data.origin)?.id;
-    if (id === undefined || this.#context.applier.dedup.calls.indexOf(id) === undefined) return;
+    if (id === undefined || this.#parts.applier.dedup.calls.indexOf(id) === undefined) return;
     for (const write of this.#ofCalls.get(id) ?? []) {
       this.#start(write, now);
       this.#leaveLine(write, now);
     }
   }
 
-  rejectAll(error: RaftLiteError): void {
+  #rejectAll(error: RaftLiteError): void {
     for (const write of this.#waiting.takeAll()) {
       this.#count(write, -1);
       write.reject(error);
@@ -189,7 +198,7 @@ export class WriteQueue {
 
   /** Large writes take at most half of the room for pending commands, which leaves the rest to small ones. */
   get #hasRoom(): boolean {
-    const { maxWaitingBytes = DEFAULT_MAX_WAITING_BYTES } = this.#context.options;
+    const { maxWaitingBytes = DEFAULT_MAX_WAITING_BYTES } = this.#parts.options;
     const window = this.#window;
     return window.isOpen && 2 * window.count < MAX_WAITING && 2 * this.#bytesInFlight < maxWaitingBytes;
   }
@@ -204,10 +213,10 @@ export class WriteQueue {
   }
 
   #takeSample(): LoadSample {
-    const context = this.#context;
-    const { clock, applier, longestTurnWaitMs: turnWaitMs } = context;
-    context.longestTurnWaitMs = 0;
-    return { now: clock.now(), busyMs: context.busyMs(), requests: applier.applied + this.reads, turnWaitMs };
+    const { clock, applier, load } = this.#parts;
+    const turnWaitMs = load.longestTurnWaitMs;
+    load.longestTurnWaitMs = 0;
+    return { now: clock.now(), busyMs: load.busyMs(), requests: applier.applied + load.reads, turnWaitMs };
   }
 
   #start(write: WaitingWrite, now: number): void {
@@ -219,7 +228,7 @@ export class WriteQueue {
 
   #remove(write: WaitingWrite): void {
     const { call, timeoutMs, timing } = write.options;
-    if (timing !== undefined) timing.queuedMs += this.#context.clock.now() - (write.deadline - timeoutMs);
+    if (timing !== undefined) timing.queuedMs += this.#parts.clock.now() - (write.deadline - timeoutMs);
     this.#waiting.remove(write);
     this.#count(write, -1);
     if (call !== undefined) removeFrom(this.#ofCalls, call.id, write);
@@ -243,6 +252,9 @@ export class WriteQueue {
     const tally = kind === "small" ? this.small : this.large;
     tally.count += sign;
     tally.bytes += sign * bytes;
+    this.waiting += sign;
+    this.dueAt = this.#waiting.deadline;
+    this.pollAt = this.waiting > 0 ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
   }
 }
 

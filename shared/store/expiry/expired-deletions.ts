@@ -1,14 +1,24 @@
 import type { LogIndex, Term } from "../../raft/types.ts";
-import type { Uses } from "../../replica/node-context.ts";
+import type { RaftReader } from "../../replica/core.ts";
+import type { LogClock } from "../../replica/log/log-clock.ts";
+import type { LogTail } from "../../replica/log/log-tail.ts";
+import type { Clock } from "../../replica/ports.ts";
 import type { KeyRange } from "../../replica/requests.ts";
+import type { Service } from "../../replica/services.ts";
+import type { Applier } from "../../replica/state-machine/applier.ts";
+import type { Respond } from "../../replica/timers/leader-requests.ts";
+import type { Appender } from "../../replica/writes/appender.ts";
 import { unappliedEntries } from "../../replica/writes/unapplied-entries.ts";
-import type { CommandBytes } from "../../storage/entry.ts";
 import type { ExpiredKey, Expiries } from "./expiries.ts";
 
-type DeletionsContext = Uses<"applier" | "lastWallTime" | "raft" | "tail">;
-
-/** Appends a command of the leader's own, and returns its index or the reason for its refusal. */
-type Append = (command: CommandBytes) => LogIndex | string;
+interface DeletionsParts {
+  readonly appender: Appender;
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly logClock: LogClock;
+  readonly raft: RaftReader;
+  readonly tail: LogTail;
+}
 
 /** The most steps of a search, which does not pause. They cover the prefixes that one transaction may read. */
 const MAX_STEPS = 256;
@@ -17,8 +27,9 @@ const MAX_STEPS = 256;
  * At the leader, deletes particular expired keys ahead of the rounds of `KeyExpiry`, because a read or a condition is about
  * to see them. The leader's clock decides here too.
  */
-export class ExpiredDeletions {
-  readonly #context: DeletionsContext;
+export class ExpiredDeletions implements Service {
+  awaitedIndex: LogIndex = Number.POSITIVE_INFINITY;
+  readonly #parts: DeletionsParts;
   readonly #expiries: Expiries;
   #term: Term = 0;
   /** The last index that `#expiring` covers. */
@@ -29,18 +40,39 @@ export class ExpiredDeletions {
   #earliest = Number.POSITIVE_INFINITY;
   /** The indexes of the unapplied deletions, in log order and by `idOf`. Many requests may meet the same key. */
   readonly #deleting = new Map<string, LogIndex>();
+  /** The reads' requests that are answered when their deletions are applied. */
+  #requests: { readonly index: LogIndex; readonly term: Term; readonly respond: Respond }[] = [];
 
-  constructor(context: DeletionsContext, expiries: Expiries) {
-    this.#context = context;
+  constructor(parts: DeletionsParts, expiries: Expiries) {
+    this.#parts = parts;
     this.#expiries = expiries;
+  }
+
+  /** Deletes those of a read's keys that have expired. Does not respond unless this node leads. */
+  serve(keys: readonly string[], respond: Respond): void {
+    const { clock, raft } = this.#parts;
+    if (raft.role !== "Leader") return;
+    const index = this.ensure(() => keys.map((key) => ({ key, isPrefix: false })), clock.now());
+    if (typeof index === "string") return;
+    this.#requests.push({ index, term: raft.term, respond });
+    this.awaitedIndex = 0;
+  }
+
+  applied(): void {
+    const { applier, raft } = this.#parts;
+    // In another term, a different entry may have that index.
+    const current = this.#requests.filter(({ term }) => term === raft.term);
+    this.#requests = current.filter(({ index }) => index > applier.applied);
+    if (this.#requests.length === 0) this.awaitedIndex = Number.POSITIVE_INFINITY;
+    for (const { index, respond } of current) if (index <= applier.applied) respond(applier.applied);
   }
 
   /**
    * Makes sure that the log deletes the expired keys in the ranges. Returns the index after which they are gone, which is 0 if
    * there are none, or the reason why the caller must try again. `rangesOf` is called only while a key is due.
    */
-  ensure(rangesOf: () => readonly KeyRange[], append: Append): LogIndex | string {
-    const time = this.#context.lastWallTime;
+  ensure(rangesOf: () => readonly KeyRange[], now: number): LogIndex | string {
+    const time = this.#parts.logClock.lastWallTime;
     this.#followLog();
     if (Math.min(this.#earliest, this.#expiries.nextAt ?? Number.POSITIVE_INFINITY) > time) return 0;
     const ranges = rangesOf();
@@ -55,16 +87,16 @@ export class ExpiredDeletions {
       found.map((one) => [idOf(one), one] as const).filter(([id]) => !this.#deleting.has(id)),
     );
     for (const keys of this.#expiries.inBatches([...fresh.values()])) {
-      const index = append(this.#expiries.deletionOf(keys));
-      if (typeof index === "string") return index;
-      for (const one of keys) this.#deleting.set(idOf(one), index);
+      const result = this.#parts.appender.appendOwn(this.#expiries.deletionOf(keys), now);
+      if (result.outcome === "refused") return result.reason;
+      for (const one of keys) this.#deleting.set(idOf(one), result.index);
     }
     if (steps > MAX_STEPS) return "not-ready";
     return found.reduce((last, one) => Math.max(last, this.#deleting.get(idOf(one))!), 0);
   }
 
   #followLog(): void {
-    const { applier, raft } = this.#context;
+    const { applier, raft } = this.#parts;
     if (this.#term !== raft.term) {
       this.#term = raft.term;
       this.#seen = 0;
@@ -79,7 +111,7 @@ export class ExpiredDeletions {
       if (index > applier.applied) break;
       this.#deleting.delete(id);
     }
-    for (const entry of unappliedEntries(this.#context, this.#seen + 1)) {
+    for (const entry of unappliedEntries(this.#parts, this.#seen + 1)) {
       const at = this.#expiries.firstIn(entry);
       if (at === null) continue;
       this.#expiring.set(entry.index, at);
@@ -100,7 +132,7 @@ export class ExpiredDeletions {
     for (const [index, at] of this.#expiring) {
       this.#earliest = Math.min(this.#earliest, at);
       if (at > time) continue;
-      for (const entry of unappliedEntries(this.#context, index, index))
+      for (const entry of unappliedEntries(this.#parts, index, index))
         found.push(...this.#expiries.expiredPuts(entry, time).filter(isInRange));
     }
     return found;

@@ -1,11 +1,21 @@
-import type { Uses } from "../../replica/node-context.ts";
+import type { DiskQuota } from "../../replica/disk/disk-quota.ts";
+import type { ReplicaOptions } from "../../replica/options.ts";
+import type { PreparedRead } from "../../replica/policy.ts";
+import type { Clock } from "../../replica/ports.ts";
 import { MAX_WAITING, overloadedError, unavailableError } from "../../replica/refusals.ts";
-import type { KeyRange, ReadPoint } from "../../replica/requests.ts";
-import type { Renewals } from "../../replica/timers/renewals.ts";
+import type { KeyRange } from "../../replica/requests.ts";
+import type { Applier } from "../../replica/state-machine/applier.ts";
+import type { LeaderRequests } from "../../replica/timers/leader-requests.ts";
+import type { Turns } from "../../replica/turns.ts";
 import type { ExpiredKey, Expiries } from "./expiries.ts";
 
-type ReadsContext = Uses<"applier" | "clock" | "diskQuota" | "isRunning" | "options" | "schedule">;
-type Prepared = Pick<ReadPoint, "expiredUpTo" | "recheck">;
+interface ReadsParts {
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly diskQuota: DiskQuota;
+  readonly options: ReplicaOptions;
+  readonly turns: Turns;
+}
 
 /** The steps of searches that all reads together take before the event loop runs. */
 const STEPS_PER_TASK = 16;
@@ -14,21 +24,23 @@ const STEPS_PER_TASK = 16;
  * limit ends the read at a node whose clock is far ahead, where every new put looks expired.
  */
 const MAX_PASSES = 16;
+/** The most requests for deletions that wait at this node. */
+const MAX_REQUESTS = MAX_WAITING / 2;
 
 /**
  * Keeps expired keys out of linearizable reads. This node's clock only selects the keys to ask about. The leader deletes those
  * that are due by its own clock, and the read waits for that entry.
  */
 export class ExpiredReads {
-  readonly #context: ReadsContext;
-  readonly #renewals: Renewals;
+  readonly #parts: ReadsParts;
+  readonly #requests: LeaderRequests;
   readonly #expiries: Expiries;
   #steps = 0;
   #pause: Promise<void> | null = null;
 
-  constructor(context: ReadsContext, renewals: Renewals, expiries: Expiries) {
-    this.#context = context;
-    this.#renewals = renewals;
+  constructor(parts: ReadsParts, requests: LeaderRequests, expiries: Expiries) {
+    this.#parts = parts;
+    this.#requests = requests;
     this.#expiries = expiries;
   }
 
@@ -40,8 +52,8 @@ export class ExpiredReads {
     keys: readonly KeyRange[] | "any",
     deadline: number,
     timeoutMs: number,
-  ): Prepared | Promise<Prepared> {
-    const { clock } = this.#context;
+  ): PreparedRead | Promise<PreparedRead> {
+    const { clock } = this.#parts;
     const time = clock.wallTime();
     const isDue = this.#isDue(time);
     if (keys === "any")
@@ -53,7 +65,7 @@ export class ExpiredReads {
   }
 
   /** Has the expired keys in `ranges` deleted. Returns null, unless the read must skip other expired keys itself. */
-  async #hide(ranges: readonly KeyRange[], time: number, deadline: number): Promise<Prepared | null> {
+  async #hide(ranges: readonly KeyRange[], time: number, deadline: number): Promise<PreparedRead | null> {
     if (!this.#canDelete) return { expiredUpTo: time };
     const hasSearched = await this.#remove(ranges, time, deadline);
     // The search ends with the page. Deletions that are applied before the read may move the page's end beyond that.
@@ -64,7 +76,7 @@ export class ExpiredReads {
 
   /** Reads must work on a disk that has no space even for a deletion. This node's clock then decides alone. */
   get #canDelete(): boolean {
-    return this.#context.diskQuota.fits(1, true);
+    return this.#parts.diskQuota.fits(1, true);
   }
 
   #isDue(time: number): boolean {
@@ -101,26 +113,26 @@ export class ExpiredReads {
       const keys = this.#expiries.firstDue(time);
       if (keys.length === 0) await this.#nextStep();
       else if (!(await this.#ask(keys, deadline))) break;
-      else if (this.#context.applier.appliedTime >= time) return time;
+      else if (this.#parts.applier.appliedTime >= time) return time;
     }
     return 0;
   }
 
   /** Resolves with false if the leader has deleted none of the keys, because its clock is behind this node's. */
   async #ask(keys: readonly ExpiredKey[], deadline: number): Promise<boolean> {
-    // Leave room for the renewals of sessions.
-    if (this.#renewals.count >= MAX_WAITING / 2) throw overloadedError(this.#renewals.count);
-    await new Promise<void>((resolve, reject) => {
-      this.#renewals.addExpired({ names: keys.map(({ key }) => key), deadline, resolve, reject });
-      this.#context.schedule();
-    });
+    const { waiting } = this.#requests;
+    if (waiting >= MAX_REQUESTS) throw overloadedError(waiting);
+    await this.#requests.ask(
+      keys.map(({ key }) => key),
+      deadline,
+    );
     this.#checkRunning();
     return keys.some((one) => !this.#expiries.isStored(one));
   }
 
   async #nextStep(): Promise<void> {
     while (this.#steps >= STEPS_PER_TASK) {
-      this.#pause ??= new Promise<void>((resolve) => this.#context.options.host.defer(resolve)).then(() => {
+      this.#pause ??= new Promise<void>((resolve) => this.#parts.options.host.defer(resolve)).then(() => {
         this.#steps = 0;
         this.#pause = null;
       });
@@ -132,6 +144,6 @@ export class ExpiredReads {
 
   /** Call it after each pause, because the store's tables may be closed or replaced once the loop has ended. */
   #checkRunning(): void {
-    if (!this.#context.isRunning) throw unavailableError("stopping", this.#context.options.id, "none");
+    if (!this.#parts.turns.isRunning) throw unavailableError("stopping", this.#parts.options.id, "none");
   }
 }

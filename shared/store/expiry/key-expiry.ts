@@ -1,18 +1,31 @@
-import type { NodeApi } from "../../node/api.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
-import type { Uses } from "../../replica/node-context.ts";
-import type { StoreKind } from "../../replica/state-machine/kind.ts";
-import type { TimedWork } from "../../replica/timers/host-alarm.ts";
+import type { RaftReader } from "../../replica/core.ts";
+import type { LogTail } from "../../replica/log/log-tail.ts";
+import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
+import type { ReplicaOptions } from "../../replica/options.ts";
+import type { Clock } from "../../replica/ports.ts";
+import type { Reads } from "../../replica/reads/reads.ts";
+import type { Service, Services } from "../../replica/services.ts";
+import type { Applier } from "../../replica/state-machine/applier.ts";
 import { CLOCK_POLL_MS, CONFIRM_MS, FOLLOWER_DELAY_MS, HostAlarm } from "../../replica/timers/host-alarm.ts";
-import type { AdmissionPolicy } from "../../replica/writes/admission-policy.ts";
+import type { Turns } from "../../replica/turns.ts";
+import type { Appender } from "../../replica/writes/appender.ts";
 import { crc32c } from "../../storage/crc32c.ts";
+import type { StoreKind } from "../store-kind.ts";
 import type { DueCommand, Expiries } from "./expiries.ts";
 
-type KeyExpiryContext = Uses<
-  "applier" | "clock" | "entryTime" | "options" | "raft" | "reporter" | "schedule" | "tail"
->;
-
-type ExpiryRequests = Pick<NodeApi, "read"> & { readonly policy: AdmissionPolicy };
+interface KeyExpiryParts {
+  readonly appender: Appender;
+  readonly applier: Applier;
+  readonly clock: Clock;
+  readonly options: ReplicaOptions;
+  readonly raft: RaftReader;
+  readonly reads: Reads;
+  readonly reporter: NodeReporter;
+  readonly services: Services;
+  readonly tail: LogTail;
+  readonly turns: Turns;
+}
 
 /**
  * Expiry times are rounded up to a multiple of this interval. When keys expire continuously, this limits the number of log
@@ -56,10 +69,9 @@ interface Round {
  * Unlike the deadlines in `LeaderTimers`, expiry times are replicated. The cluster can therefore quiesce and be evicted
  * until the next key expires.
  */
-export class KeyExpiry implements TimedWork {
-  readonly hostAlarm: HostAlarm;
-  readonly #context: KeyExpiryContext;
-  readonly #requests: ExpiryRequests;
+export class KeyExpiry implements Service {
+  readonly #hostAlarm: HostAlarm;
+  readonly #parts: KeyExpiryParts;
   readonly #store: StoreKind;
   readonly #expiries: Expiries;
   /**
@@ -79,21 +91,22 @@ export class KeyExpiry implements TimedWork {
   /** The earliest monotonic time at which a quiesced follower may wake the leader again. */
   #wakeNotBefore = 0;
 
-  constructor(context: KeyExpiryContext, requests: ExpiryRequests, store: StoreKind) {
+  constructor(parts: KeyExpiryParts, store: StoreKind) {
     const { expiries } = store;
-    this.#context = context;
-    this.#requests = requests;
+    this.#parts = parts;
     this.#store = store;
     this.#expiries = expiries;
-    this.hostAlarm = new HostAlarm(context, {
+    this.#hostAlarm = new HostAlarm(parts, {
       applied: () => nextTick(expiries.nextAt),
       setBy: (entry) => nextTick(expiries.firstIn(entry)),
+      fire: () => this.#fire(),
     });
+    parts.services.attach(this.#hostAlarm);
   }
 
-  /** The wall-clock time until `poll` has work to do; Infinity if it is waiting for another event. */
+  /** The wall-clock time until `run` has work to do; Infinity if it is waiting for another event. */
   get #waitMs(): number {
-    const { applier, clock, options, raft } = this.#context;
+    const { applier, clock, options, raft } = this.#parts;
     if (this.#round?.command) return 0;
     // A quiesced follower cannot detect a failed leader, so it must wake up, unless its host's alarm wakes it. Other followers
     // skip the lookup below, which has to step over the keys that were deleted since the previous lookup.
@@ -109,43 +122,52 @@ export class KeyExpiry implements TimedWork {
   }
 
   get #notBefore(): number {
-    return this.#context.raft.role === "Leader" ? this.#appendNotBefore : this.#wakeNotBefore;
+    return this.#parts.raft.role === "Leader" ? this.#appendNotBefore : this.#wakeNotBefore;
   }
 
-  get deadline(): number {
-    const { clock, options, raft } = this.#context;
+  get dueAt(): number {
+    const { clock, options, raft } = this.#parts;
     const waitMs = this.#waitMs;
     if (waitMs === Number.POSITIVE_INFINITY) return waitMs;
     const now = clock.now();
-    const at = Math.max(this.#notBefore, now + Math.min(waitMs, CLOCK_POLL_MS));
+    const at = Math.max(this.#notBefore, waitMs > 0 ? now + Math.min(waitMs, CLOCK_POLL_MS) : 0);
     // A pending timer would keep a quiesced Durable Object in memory, and billed. Its alarm wakes it instead.
     return at > now && raft.quiet && options.onAlarmTime !== undefined ? Number.POSITIVE_INFINITY : at;
   }
 
+  get pollAt(): number {
+    return this.#round === null ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
+  }
+
+  /** Ends the round if this node has lost leadership, the clock was set back, or no further round follows at once. */
   poll(now: number): void {
-    const { applier, clock, raft } = this.#context;
-    const round = this.#round;
-    // Abandon the round if this node lost leadership or the clock was set back.
-    if (
-      round !== null &&
-      (raft.role !== "Leader" || raft.term !== round.term || clock.wallTime() < round.dueAt)
-    )
-      this.#round = null;
-    if (now < this.#notBefore || this.#waitMs > 0) {
-      if (applier.applied >= this.#lastAppended.index) this.#round = null;
-      return;
-    }
+    const { applier, clock, raft } = this.#parts;
+    const round = this.#round!;
+    const isAbandoned = raft.role !== "Leader" || raft.term !== round.term || clock.wallTime() < round.dueAt;
+    if (isAbandoned || (applier.applied >= this.#lastAppended.index && !this.#isDue(now))) this.#round = null;
+  }
+
+  #isDue(now: number): boolean {
+    return now >= this.#notBefore && this.#waitMs <= 0;
+  }
+
+  run(now: number): void {
+    const { raft, reads } = this.#parts;
+    // The core's deadline may have ended this leadership since `poll`.
+    if (this.#round !== null) this.poll(now);
+    if (!this.#isDue(now)) return;
     if (this.#round?.command) this.#continueRound(this.#round, now);
     else if (raft.role === "Leader") this.#beginRound(now);
     else {
       this.#wakeNotBefore = now + FOLLOWER_DELAY_MS;
-      void this.#wakeLeader();
+      // If the leader is down, this causes an election, and the new leader deletes the keys.
+      void reads.confirmLeader(CONFIRM_MS);
     }
   }
 
   #beginRound(now: number): void {
-    const { applier, clock, raft, tail } = this.#context;
-    // The round must see pending updates to expired keys, but this turn's commands reach `tail` only when the turn ends. Defer
+    const { applier, clock, raft, tail } = this.#parts;
+    // The round must see pending updates to expired keys, but this turn's forwarded commands reach `tail` only when the turn ends. Defer
     // the round to the next turn, at most once, because a busy leader has new commands in every turn.
     this.#isDeferred = !this.#isDeferred && raft.lastIndex > tail.lastIndex;
     if (this.#isDeferred) return;
@@ -176,11 +198,9 @@ export class KeyExpiry implements TimedWork {
    * clock may differ.
    */
   #continueRound(round: Round, now: number): void {
-    const { entryTime, tail } = this.#context;
     for (const end = round.keys + MAX_TURN_KEYS; round.command !== null && round.keys < end;) {
-      const { schema, bytes, keys } = round.command;
-      const payload = { time: tail.nextTime(entryTime), origin: null, schema, bytes };
-      const result = this.#requests.policy.append(payload, undefined, now);
+      const { keys } = round.command;
+      const result = this.#parts.appender.appendOwn(round.command, now);
       if (result.outcome !== "appended") {
         this.#appendNotBefore = now + APPEND_RETRY_MS;
         round.command = null;
@@ -195,19 +215,15 @@ export class KeyExpiry implements TimedWork {
   #backOff(now: number): void {
     this.#checksum = null;
     this.#appendNotBefore = now + NO_EFFECT_BACKOFF_MS;
-    if (!this.#hasWarned) this.#context.reporter.report({ type: "notice", message: NO_EFFECT_WARNING });
+    if (!this.#hasWarned) this.#parts.reporter.report({ type: "notice", message: NO_EFFECT_WARNING });
     this.#hasWarned = true;
   }
 
-  async fire(): Promise<void> {
-    if (!this.hostAlarm.isDue) return;
-    if (this.#context.raft.role === "Leader") this.#context.schedule();
-    else await this.#wakeLeader();
-  }
-
-  /** A read wakes the leader. If the leader is down, the read triggers an election, and the new leader deletes the keys. */
-  async #wakeLeader(): Promise<void> {
-    await this.#requests.read({ timeoutMs: CONFIRM_MS, forward: true }).catch(() => undefined);
+  async #fire(): Promise<void> {
+    const { raft, reads, turns } = this.#parts;
+    if (!this.#hostAlarm.isDue) return;
+    if (raft.role === "Leader") turns.schedule();
+    else await reads.confirmLeader(CONFIRM_MS);
   }
 }
 

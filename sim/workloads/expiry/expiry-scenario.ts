@@ -1,10 +1,10 @@
 import { CLUSTER_VERSION_WITH_EXPIRY } from "../../../shared/raft/cluster-version.ts";
-import { expiriesOf } from "../../../shared/replica/state-machine/kind.ts";
 import type { Expiry } from "../../../shared/store/commands/operation-rules.ts";
 import type { Operation } from "../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/commands/operations.ts";
 import { decodeOperations } from "../../../shared/store/commands/placed-operations.ts";
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
+import { expiriesOf } from "../../../shared/store/store-kind.ts";
 import { alignClocks, RING_MS, runWithin, withoutLeader } from "../../checkers/due-times.ts";
 import type { Clients } from "../../checkers/history.ts";
 import type { SimulatedCluster } from "../../cluster/machine.ts";

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import { NodeLoop } from "../../../shared/replica/loop/node-loop.ts";
+import { Rooms } from "../../../shared/node/wiring.ts";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import type { World } from "../../support/virtual/world.ts";
 import { cluster } from "../../support/virtual/world.ts";
@@ -30,21 +30,21 @@ type Name = keyof typeof WORDS;
 const NAMES = Object.keys(WORDS) as Name[];
 
 /** Starts a cluster whose leader's detectors report the conditions in `active`. */
-async function leaderWith(active: ReadonlySet<Name>): Promise<{ world: World; loop: NodeLoop }> {
-  const open = vi.spyOn(NodeLoop, "open");
+async function leaderWith(active: ReadonlySet<Name>): Promise<{ world: World; loop: Rooms }> {
+  const open = vi.spyOn(Rooms, "open");
   onTestFinished(() => open.mockRestore());
   const world = await cluster();
-  const loops: NodeLoop[] = await Promise.all(open.mock.results.map(({ value }) => value));
-  const loop = loops.find((one) => one.context.id === world.leader.id)!;
-  const { context, peers, clients } = loop;
+  const loops: Rooms[] = await Promise.all(open.mock.results.map(({ value }) => value));
+  const loop = loops.find((one) => one.state.id === world.leader.id)!;
+  const { state: context, membership: peers, watch } = loop;
   const define = <Part>(part: Part, key: keyof Part, get: () => unknown) =>
     Object.defineProperty(part, key, { get, set: () => {} });
   const text = (name: Name) => () => (active.has(name) ? WORDS[name] : null);
   const coded = (name: Name, code: string) => () =>
     active.has(name) ? { code, message: WORDS[name] } : null;
-  const { view } = context;
-  define(context, "isOpen", () => !active.has("stopping"));
-  define(context, "view", () => ({
+  const { view } = context.durable;
+  define(context.turns, "isOpen", () => !active.has("stopping"));
+  define(context.durable, "view", () => ({
     ...view,
     contradictedBy: active.has("contradicted") ? "X" : null,
     peers: view.peers.map((peer) => ({ ...peer, lostEntries: active.has("follower-lost-entries") })),
@@ -54,14 +54,14 @@ async function leaderWith(active: ReadonlySet<Name>): Promise<{ world: World; lo
   define(context.catchUp, "hasData", () => !active.has("no-data"));
   define(context.catchUp, "problem", text("catching-up"));
   define(context.diskQuota, "lackingForSnapshot", () => Number(active.has("no-snapshot-space")));
-  define(clients.compatibility, "problem", coded("unfit-program", "migration-failed"));
+  define(context.fitness, "problem", coded("unfit-program", "migration-failed"));
   define(peers.divergence, "problem", text("diverged"));
   define(peers.directory.discovery, "outside", coded("not-a-member", "not-a-member"));
   peers.directory.problems.describe = text("discovery");
-  peers.rpc.leaderReach.problem = text("leader-unreachable");
-  peers.commits.writeProblem = text("commits-stalled");
-  peers.commits.callProblem = text("rpcs-refused");
-  peers.majority.cause = text("no-majority");
+  watch.leaderReach.problem = text("leader-unreachable");
+  watch.commits.writeProblem = text("commits-stalled");
+  watch.commits.callProblem = text("rpcs-refused");
+  watch.majority.cause = text("no-majority");
   context.raft.contactAt = () =>
     active.has("no-leader") ? null : context.clock.now() - (active.has("contact-lost") ? 60_000 : 0);
   return { world, loop };
@@ -79,39 +79,43 @@ const BAD_LOG = ["quarantined", "diverged", "contradicted", "follower-lost-entri
 /** Rejects only if the node has rejected `request` immediately, before its next loop turn. */
 const atOnce = (request: Promise<unknown>) => Promise.race([request, null]);
 
-function healthReason({ status }: NodeLoop): string | null {
+function healthReason({ status }: Rooms): string | null {
   const health = status.health();
   return health.healthy ? null : health.reason;
 }
 
-test.each<[string, (loop: NodeLoop, world: World) => unknown, string[]]>([
+test.each<[string, (loop: Rooms, world: World) => unknown, string[]]>([
   [
     "a write",
-    ({ clients }) => atOnce(clients.execute(TEXT_SCHEMA, Buffer.from("SET a 1"), OPTIONS)),
+    ({ replica }) =>
+      atOnce(replica.writes.execute({ schema: TEXT_SCHEMA, bytes: Buffer.from("SET a 1") }, OPTIONS)),
     AT_ARRIVAL,
   ],
-  ["a read", ({ clients }) => atOnce(clients.read(OPTIONS)), AT_ARRIVAL],
-  ["a session renewal", ({ clients }) => atOnce(clients.renew("session", OPTIONS)), AT_ARRIVAL],
+  ["a read", ({ replica }) => atOnce(replica.reads.read(OPTIONS)), AT_ARRIVAL],
+  ["a session renewal", ({ replica }) => atOnce(replica.renewals.renew("session", OPTIONS)), AT_ARRIVAL],
   [
     "a blocking read",
-    ({ clients }) => atOnce(clients.wait(() => () => {}, { waitMs: 5000 })),
+    ({ replica }) => atOnce(replica.reads.wait(() => () => {}, { waitMs: 5000 })),
     ["stopping: stopping none"],
   ],
   [
     "a retried write",
-    ({ clients, context }) => {
-      context.applier.dedup.calls.indexOf = () => 1;
-      return clients.execute(TEXT_SCHEMA, new Uint8Array(), { ...OPTIONS, call: { id: "a", until: 0 } });
+    ({ replica, state }) => {
+      state.applier.dedup.calls.indexOf = () => 1;
+      return replica.writes.execute(
+        { schema: TEXT_SCHEMA, bytes: new Uint8Array() },
+        { ...OPTIONS, call: { id: "a", until: 0 } },
+      );
     },
     BAD_DATA.map((name) => `${name}: no-leader unknown`),
   ],
   [
     "a pending request",
-    ({ clients, context }, world) => {
+    ({ replica, state }, world) => {
       const read = new Promise<void>((resolve, reject) =>
-        clients.reads.add({ deadline: Number.POSITIVE_INFINITY, resolve, reject }),
+        replica.reads.add({ deadline: Number.POSITIVE_INFINITY, resolve, reject }),
       );
-      context.schedule();
+      state.turns.schedule();
       read.catch(() => {});
       return world.run(1).then(() => atOnce(read));
     },
@@ -123,7 +127,7 @@ test.each<[string, (loop: NodeLoop, world: World) => unknown, string[]]>([
   ],
   [
     "a stale read",
-    ({ clients }) => clients.undecided(),
+    ({ replica }) => replica.reads.undecided(),
     [
       "not-a-member: not-a-member none",
       ...BAD_DATA.map((name) => `${name}: no-leader none`),
@@ -131,7 +135,11 @@ test.each<[string, (loop: NodeLoop, world: World) => unknown, string[]]>([
       "no-data: no-data none",
     ],
   ],
-  ["a stale backup", ({ clients }) => clients.requireData(), ["no-data: no-data none"]],
+  [
+    "a stale backup",
+    ({ replica }) => replica.checks.require("staleBackup", "none"),
+    ["no-data: no-data none"],
+  ],
   [
     "the status",
     ({ status }) => status.status(0).raft.problem,
@@ -148,7 +156,7 @@ test.each<[string, (loop: NodeLoop, world: World) => unknown, string[]]>([
   ],
   [
     "the explanation for a missing leader",
-    ({ clients }) => clients.conditions.whyNoLeader(),
+    ({ conditions }) => conditions.whyNoLeader(),
     [...BAD_LOG, "discovery", "leader-unreachable", "no-majority"],
   ],
 ])(

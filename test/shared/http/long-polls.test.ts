@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { LongPolls } from "../../../shared/http/object/long-polls.ts";
 import type { NodeApi } from "../../../shared/node/api.ts";
 import { remoteOf } from "../../../shared/programs/objects/remote.ts";
-import { runnerOf } from "../../../shared/replica/state-machine/kind.ts";
+import { runnerOf } from "../../../shared/programs/runner-of.ts";
 import { till } from "../../support/remote-object.ts";
 
 beforeEach(() => void vi.useFakeTimers());

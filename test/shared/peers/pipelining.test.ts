@@ -1,9 +1,9 @@
 import { describe, expect, test, vi } from "vitest";
 import { KnownPeers } from "../../../shared/membership/discovery/known-peers.ts";
 import { MovedPeers } from "../../../shared/membership/discovery/moved-peers.ts";
+import { Rooms } from "../../../shared/node/wiring.ts";
 import { RpcClient } from "../../../shared/peers/rpc-client.ts";
 import { Raft } from "../../../shared/raft/raft.ts";
-import { NodeLoop } from "../../../shared/replica/loop/node-loop.ts";
 import { MAX_PIPELINED_RPCS } from "../../../shared/replica/ports.ts";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import { cluster, options, put, read } from "../../support/virtual/steady-cluster.ts";
@@ -95,11 +95,11 @@ test("a follower delays forwarding while another member at the leader's address 
 });
 
 test("RPCs from before a restart from a snapshot count toward the in-flight limit until they end", async () => {
-  const opens = vi.spyOn(NodeLoop, "open");
+  const opens = vi.spyOn(Rooms, "open");
   const { leader, followers, run } = await cluster(80);
   const from = followers[0]!.id;
   const at = opens.mock.calls.findIndex(([{ id }]) => id === from);
-  const rpcOf = (at: number): RpcClient => opens.mock.settledResults.at(at)!.value.peers.rpc;
+  const rpcOf = (at: number): RpcClient => opens.mock.settledResults.at(at)!.value.rpc;
   vi.spyOn(KnownPeers.prototype, "addressOf").mockReturnValue(`http://${leader.id.toLowerCase()}.example`);
   for (let id = 0; id < MAX_PIPELINED_RPCS; id++)
     rpcOf(at).post({ type: "ReadIndex", from, to: `old-${id}`, term: 1, readId: id }, false);

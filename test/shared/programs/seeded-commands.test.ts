@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { executeSeeded } from "../../../shared/programs/seeded-commands.ts";
+import { seedingPolicy } from "../../../shared/programs/seeded-commands.ts";
 import { callExpiredError } from "../../../shared/replica/refusals.ts";
 import type { RequestOptions } from "../../../shared/replica/requests.ts";
 
@@ -8,7 +8,7 @@ test("a node whose clock is behind sends its command again, under a new id that 
   let drawn = 0;
   const context = {
     clock: { now: () => 0 },
-    logTime: () => 0,
+    logClock: { now: () => 0 },
     options: { host: { random32: () => drawn++ } },
   };
   const ids = new Set<string>();
@@ -18,6 +18,8 @@ test("a node whose clock is behind sends its command again, under a new id that 
     if (call!.until < leaderTime) throw callExpiredError(call!.until, leaderTime);
     return { ...outcome, time: leaderTime };
   };
-  expect(await executeSeeded(context as never, { timeoutMs: 5000, forward: true }, execute)).toEqual(outcome);
+  expect(await seedingPolicy(context as never).execute!({ timeoutMs: 5000, forward: true }, execute)).toEqual(
+    outcome,
+  );
   expect(ids.size).toBe(2);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { NodeOptions } from "../../../shared/membership/node-options.ts";
 import type { Configuration } from "../../../shared/raft/types.ts";
-import { lifecycleOf } from "../../../shared/replica/hibernation.ts";
+import { followMembers, lifecycleOf } from "../../../shared/replica/hibernation.ts";
 
 const OBJECT = {
   id: "A",
@@ -29,7 +29,9 @@ test.each([
 );
 
 test("once a Node process has joined, a Durable Object does not hibernate until its next start", () => {
-  const joined = lifecycleOf(OBJECT, withMember("C", "http://c"), lifecycleOf(OBJECT, null));
-  expect(joined.hibernates).toBe(false);
-  expect(lifecycleOf(OBJECT, null, joined).hibernates).toBe(false);
+  const lifecycle = lifecycleOf(OBJECT, null);
+  followMembers(lifecycle, OBJECT, withMember("C", "http://c"));
+  expect(lifecycle.hibernates).toBe(false);
+  followMembers(lifecycle, OBJECT, null);
+  expect([lifecycle.hibernates, lifecycleOf(OBJECT, null).hibernates]).toEqual([false, true]);
 });

@@ -1,6 +1,6 @@
-import { expiriesOf } from "../../../shared/replica/state-machine/kind.ts";
 import { decodeOperations } from "../../../shared/store/commands/placed-operations.ts";
 import { delayTimer } from "../../../shared/store/locks/session-timers.ts";
+import { expiriesOf } from "../../../shared/store/store-kind.ts";
 import { isShrunk } from "./constants.ts";
 import type { Replica } from "./replica.ts";
 import { expectSame, showStored } from "./rows.ts";

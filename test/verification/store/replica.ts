@@ -1,6 +1,5 @@
 import { isRefusal } from "../../../shared/protocol/refusal.ts";
 import { SESSION_TABLES } from "../../../shared/replica/dedup/command-dedup.ts";
-import type { StoreKind } from "../../../shared/replica/state-machine/kind.ts";
 import { kindOf } from "../../../shared/replica/state-machine/kind.ts";
 import { DELETION_SCHEMA } from "../../../shared/storage/deletion.ts";
 import { LogStore } from "../../../shared/storage/log-store.ts";
@@ -8,6 +7,7 @@ import { writeMeta } from "../../../shared/storage/meta.ts";
 import { schemaVersionOf } from "../../../shared/storage/schema.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import type { KeySpaceLimits } from "../../../shared/store/memory/key-cache.ts";
+import type { StoreKind } from "../../../shared/store/store-kind.ts";
 import type { Random } from "../../../sim/random.ts";
 import { TestStorage } from "../../shared/store/support.ts";
 import { isShrunk } from "./constants.ts";
@@ -158,7 +158,7 @@ export class Replica {
     expectSame(`result of entry ${entry.index}`, showResult(actual), result);
     if (entry.data.schema === DELETION_SCHEMA && !isRefusal(actual)) this.#erase();
     this.#checkWatches();
-    if ((kindOf(this.store) as StoreKind).isFlushFull()) this.flush();
+    if ((kindOf(this.store) as StoreKind).isFlushFull!()) this.flush();
     return true;
   }
 

@@ -2,6 +2,7 @@ import { messageOf } from "../../../shared/errors.ts";
 import type { BackupProgress, HeldState } from "../../../shared/groups/member-rpc.ts";
 import type { RaftNode } from "../../../shared/node/node.ts";
 import type { LoggedChange } from "../../../shared/programs/objects/object-policy.ts";
+import { objectPolicyOf } from "../../../shared/programs/objects/object-policy.ts";
 import type { LogIndex, Term } from "../../../shared/raft/types.ts";
 import type { StateMachine } from "../../../shared/replica/state-machine/state-machine.ts";
 import { CONFIRM_MS, FOLLOWER_DELAY_MS } from "../../../shared/replica/timers/host-alarm.ts";
@@ -151,7 +152,7 @@ export class BackupSchedule {
     // Entries can only be replaced by those of another term.
     const known = this.#search?.after === after && this.#search.last.term === last.term ? this.#search : null;
     if (known?.change) return known.change;
-    const found = node.firstChangeAfter(Math.max(after, known?.last.index ?? 0));
+    const found = objectPolicyOf(node)?.firstChangeAfter(Math.max(after, known?.last.index ?? 0)) ?? null;
     // A wrong clock may have put the log's timestamps far ahead.
     const change = found && { index: found.index, time: Math.min(found.time, Date.now()) };
     this.#search = { after, last, change };

@@ -53,7 +53,7 @@ export class SoloNode {
 
   pass(ms: number): void {
     this.now += ms;
-    this.waits.expire(this.now);
+    this.waits.run(this.now);
   }
 }
 

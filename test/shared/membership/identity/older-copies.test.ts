@@ -369,7 +369,7 @@ test("a node keeps its committed entries and reports the problem if a majority h
 
 test("a member that reuses the id of a quarantined one does not inherit its quarantine", () => {
   const peerRecords = { stores: new Map(), out: new Set(["B"]), problem: null };
-  const detector = new RollbackDetector({ id: "A", peerRecords, schedule: () => undefined } as never);
+  const detector = new RollbackDetector({ id: "A", peerRecords, turns: { schedule() {} } } as never);
   detector.recordAnswer(introduction("B", { run: "first", generation: 1 }), {});
   expect(detector.isQuarantined("B")).toBe(false);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { fingerprintOf } from "../../../../shared/membership/identity/entry-fingerprints.ts";
 import { decodeRequest, encodeExchange } from "../../../../shared/peers/wire/wire.ts";
 import { packExchange, unpackRequest } from "../../../../shared/peers/wire/wire-packed.ts";
+import { fingerprintOf } from "../../../../shared/replica/log/entry-fingerprints.ts";
 import type { NodeMessage } from "../../../../shared/replica/messages.ts";
 
 const head = { version: 1, clusterId: "c", id: "A", storeId: "s", to: "http://n" };

@@ -50,12 +50,17 @@ test("if entry timestamps are 30 s ahead, the wall clock catches up with them in
 });
 
 test("a wrong wall clock has no lasting effect if no entry was stamped with it", () => {
-  const clock = new LogClock(1000, 1000, 0);
-  expect(clock.read(1000, YEAR_MS, YEAR_MS)).toBe(YEAR_MS);
-  expect(clock.read(1000, 2000, YEAR_MS + 1000)).toBe(2000);
+  const time = { now: 0, wall: 1000 };
+  const clock = new LogClock({ now: () => time.now, wallTime: () => time.wall }, { lastTime: 1000 });
+  Object.assign(time, { now: YEAR_MS, wall: YEAR_MS });
+  expect(clock.now()).toBe(YEAR_MS);
+  Object.assign(time, { now: YEAR_MS + 1000, wall: 2000 });
+  expect(clock.now()).toBe(2000);
 });
 
 test("after a restart, the next entry timestamp skips forward only if the log is far ahead of the wall clock", () => {
-  expect(new LogClock(YEAR_MS, 0, 0).read(YEAR_MS, 0, 0)).toBe(YEAR_MS + 1000);
-  expect(new LogClock(500, 0, 0).read(500, 0, 0)).toBe(500);
+  const timeAfter = (lastTime: number) =>
+    new LogClock({ now: () => 0, wallTime: () => 0 }, { lastTime }).now();
+  expect(timeAfter(YEAR_MS)).toBe(YEAR_MS + 1000);
+  expect(timeAfter(500)).toBe(500);
 });

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { defineObject } from "../../../../shared/programs/objects/define-object.ts";
-import { runnerOf } from "../../../../shared/replica/state-machine/kind.ts";
+import { runnerOf } from "../../../../shared/programs/runner-of.ts";
 import { ObjectWorld } from "../../../support/virtual/object-world.ts";
 
 const counter = defineObject({

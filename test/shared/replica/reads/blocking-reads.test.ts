@@ -64,19 +64,19 @@ test("a blocking read whose subscription throws is rejected, and is not counted 
 
 test("blocking reads time out in the order of their deadlines", async () => {
   const [late, soon] = [wait({ waitMs: 200 }), wait({ waitMs: 50 }, 100)];
-  expect(reads.deadline).toBe(150);
-  reads.expire(149);
+  expect(reads.dueAt).toBe(150);
+  reads.run(149);
   await settled();
   expect([late.isPending, soon.isPending]).toEqual([true, true]);
-  reads.expire(150);
+  reads.run(150);
   await settled();
   expect(soon.value).toBe("timeout");
   expect(late.isPending).toBe(true);
-  expect(reads.deadline).toBe(200);
-  reads.expire(1000);
+  expect(reads.dueAt).toBe(200);
+  reads.run(1000);
   await settled();
   expect(late.value).toBe("timeout");
-  expect(reads.deadline).toBe(Number.POSITIVE_INFINITY);
+  expect(reads.dueAt).toBe(Number.POSITIVE_INFINITY);
 });
 
 test.each(["leader-change", "stopping"] as const)(
@@ -99,7 +99,7 @@ test("all blocking reads are rejected when the node fails", async () => {
 describe("the end of a blocking read", () => {
   test.each([
     ["woken", () => wakeAll()],
-    ["timeout", () => reads.expire(100)],
+    ["timeout", () => reads.run(100)],
     ["leader-change", () => reads.endAll("leader-change")],
     ["aborted", (abort: AbortController) => abort.abort()],
   ] as const)(
@@ -113,7 +113,7 @@ describe("the end of a blocking read", () => {
       expect(wakes.size).toBe(0);
       wake?.();
       abort.abort();
-      reads.expire(1000);
+      reads.run(1000);
       reads.endAll("stopping");
       await settled();
       expect(one.value).toBe(end);

@@ -1,9 +1,8 @@
 import { expect, test, vi } from "vitest";
-import { fingerprintOf } from "../../../../shared/membership/identity/entry-fingerprints.ts";
 import type { RpcClient } from "../../../../shared/peers/rpc-client.ts";
 import { DiskQuota } from "../../../../shared/replica/disk/disk-quota.ts";
+import { fingerprintOf } from "../../../../shared/replica/log/entry-fingerprints.ts";
 import type { NodeMessage, SnapshotRequest } from "../../../../shared/replica/messages.ts";
-import type { NodeContext } from "../../../../shared/replica/node-context.ts";
 import type { Frame } from "../../../../shared/replica/snapshots/frames.ts";
 import { FrameWriter, SNAPSHOT_FORMAT } from "../../../../shared/replica/snapshots/frames.ts";
 import { MAX_PART_BYTES, SnapshotReceiver } from "../../../../shared/replica/snapshots/snapshot-receiver.ts";
@@ -38,6 +37,7 @@ class Reader {
       options: { storage: this.storage, stateMachine: {} },
       applier: { dropUnflushed() {} },
       raft: this.raft,
+      members: { isGroup: false },
       log: this.log,
       diskQuota: this.#quota,
       clock: { now: () => this.now },
@@ -49,7 +49,7 @@ class Reader {
       post: (message: NodeMessage) => this.#sent.push(message),
       getsReceiptsFrom: () => this.hasStream,
     };
-    this.#receiver = new SnapshotReceiver(context as unknown as NodeContext, rpc as unknown as RpcClient);
+    this.#receiver = new SnapshotReceiver(context as never, rpc as unknown as RpcClient);
   }
 
   /** Returns the receiver's current request, if there is one. */

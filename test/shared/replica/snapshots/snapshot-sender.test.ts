@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import type { RpcClient } from "../../../../shared/peers/rpc-client.ts";
 import type { SnapshotPart } from "../../../../shared/replica/messages.ts";
-import type { NodeContext } from "../../../../shared/replica/node-context.ts";
 import { SnapshotFrameReader } from "../../../../shared/replica/snapshots/frames.ts";
 import { SnapshotSender } from "../../../../shared/replica/snapshots/snapshot-sender.ts";
 import { LogStore } from "../../../../shared/storage/log-store.ts";
@@ -29,7 +28,7 @@ test.for([true, false])(
     };
     const parts: SnapshotPart[] = [];
     const rpc = { post: (part: SnapshotPart) => parts.push(part) };
-    const sender = new SnapshotSender(context as unknown as NodeContext, rpc as unknown as RpcClient);
+    const sender = new SnapshotSender(context as never, rpc as unknown as RpcClient);
 
     /** Reads a whole snapshot: one byte, and then parts of `maxBytes`. Returns its size. */
     const transfer = (maxBytes: number): number => {

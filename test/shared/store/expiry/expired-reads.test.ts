@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { EmbeddedNode } from "../../../../shared/node/embedded-node.ts";
-import { Renewals } from "../../../../shared/replica/timers/renewals.ts";
 import type { TransactionResult } from "../../../../shared/store/commands/transaction.ts";
+import { ExpiredDeletions } from "../../../../shared/store/expiry/expired-deletions.ts";
 import { KeySpace } from "../../../../shared/store/key-space/key-space.ts";
 import { Random } from "../../../../sim/random.ts";
 import { SEED } from "../../../support/seed.ts";
@@ -284,10 +284,14 @@ test("a follower whose clock is ahead expires nothing", async () => {
 test("a leader that deletes none of the keys does not hold up the read", async () => {
   const world = await cluster();
   await expire(world);
-  const { answer } = Renewals.prototype;
-  vi.spyOn(Renewals.prototype, "answer").mockImplementation(function (this: Renewals, { expired, ...known }) {
-    expect(expired).toEqual(["code/ann"]);
-    answer.call(this, known);
+  const { serve } = ExpiredDeletions.prototype;
+  vi.spyOn(ExpiredDeletions.prototype, "serve").mockImplementation(function (
+    this: ExpiredDeletions,
+    keys,
+    respond,
+  ) {
+    expect(keys).toEqual(["code/ann"]);
+    serve.call(this, [], respond);
   });
   onTestFinished(() => void vi.restoreAllMocks());
   expect((await ask(world, world.followers[0]!, "GET", "/v1/kv/code/ann")).status).toBe(200);

@@ -1,9 +1,9 @@
 import { describe, expect, test, vi } from "vitest";
 import type { CommandOutcome } from "../../../../shared/replica/requests.ts";
 import type { Command } from "../../../../shared/replica/state-machine/command.ts";
-import { expiriesOf } from "../../../../shared/replica/state-machine/kind.ts";
 import { DELETION_SCHEMA } from "../../../../shared/storage/deletion.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
+import { expiriesOf } from "../../../../shared/store/store-kind.ts";
 import { REGISTERS } from "../../../../sim/groups/registers.ts";
 import { HOUR, holders, put, wallTime } from "../../../support/virtual/expiry.ts";
 import { Group } from "../../../support/virtual/groups.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { expiriesOf } from "../../../../shared/replica/state-machine/kind.ts";
 import type { StateMachine } from "../../../../shared/replica/state-machine/state-machine.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
+import { expiriesOf } from "../../../../shared/store/store-kind.ts";
 import { acquire, create, destroy, expire, ONE, step, TWO, transaction } from "../locks/commands.ts";
 import type { Bench } from "../support.ts";
 import { del, put } from "../support.ts";

@@ -1,9 +1,9 @@
 import { CLUSTER_VERSION_WITH_EXPIRY } from "../../../../shared/raft/cluster-version.ts";
-import { expiriesOf } from "../../../../shared/replica/state-machine/kind.ts";
 import type { Expiry } from "../../../../shared/store/commands/operation-rules.ts";
 import type { PutOperation } from "../../../../shared/store/commands/operations.ts";
 import type { Expiries } from "../../../../shared/store/expiry/expiries.ts";
 import type { KeySpaceLimits } from "../../../../shared/store/memory/key-cache.ts";
+import { expiriesOf } from "../../../../shared/store/store-kind.ts";
 import { Bench, put } from "../support.ts";
 
 /** The time of the first entry. */

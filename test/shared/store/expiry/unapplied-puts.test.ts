@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { CLUSTER_VERSION_WITH_EXPIRY } from "../../../../shared/raft/cluster-version.ts";
-import { expiriesOf } from "../../../../shared/replica/state-machine/kind.ts";
 import type { Operation } from "../../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
+import { expiriesOf } from "../../../../shared/store/store-kind.ts";
 import { Bench, put } from "../support.ts";
 
 const NOW = 1_700_000_000_000;

@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from "vitest";
 import type { Command } from "../../../../shared/replica/state-machine/command.ts";
-import type { StoreKind } from "../../../../shared/replica/state-machine/kind.ts";
 import { kindOf } from "../../../../shared/replica/state-machine/kind.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
+import type { StoreKind } from "../../../../shared/store/store-kind.ts";
 import { step, transaction } from "../locks/commands.ts";
 import { Bench, del, put } from "../support.ts";
 

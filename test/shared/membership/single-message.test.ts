@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import type { SingleMessageContext, SingleMessageType } from "../../../shared/peers/single-message.ts";
-import { answerSingle } from "../../../shared/peers/single-message.ts";
+import type { SingleMessageContext, SingleMessageType } from "../../../shared/membership/single-message.ts";
+import { answerSingle } from "../../../shared/membership/single-message.ts";
 import type { NodeMessage } from "../../../shared/replica/messages.ts";
 import { configurationOf, directoryOf, introduction, listOf } from "../../support/virtual/directory.ts";
 import { addressOf } from "../../support/virtual/machine.ts";

@@ -1,17 +1,17 @@
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { describe, expect } from "vitest";
-import { restoreDirectory } from "../../../../cli/backup/restore-directory.ts";
-import { backUpDirectory } from "../../../../cli/backup/stopped-node.ts";
-import { DATABASE_FILE } from "../../../../ec2-node/disk/storage.ts";
-import { startNode } from "../../../../ec2-node/start-node.ts";
-import { defineStateMachine } from "../../../../shared/programs/define-state-machine.ts";
-import { defineObject } from "../../../../shared/programs/objects/define-object.ts";
-import type { StateMachine } from "../../../../shared/replica/state-machine/state-machine.ts";
-import { DELETION_SCHEMA } from "../../../../shared/storage/deletion.ts";
-import type { DurableStorage } from "../../../../shared/storage/port.ts";
-import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
-import { test } from "../../../support/process/sandbox-test.ts";
+import { restoreDirectory } from "../../../cli/backup/restore-directory.ts";
+import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
+import { DATABASE_FILE } from "../../../ec2-node/disk/storage.ts";
+import { startNode } from "../../../ec2-node/start-node.ts";
+import { defineStateMachine } from "../../../shared/programs/define-state-machine.ts";
+import { defineObject } from "../../../shared/programs/objects/define-object.ts";
+import type { StateMachine } from "../../../shared/replica/state-machine/state-machine.ts";
+import { DELETION_SCHEMA } from "../../../shared/storage/deletion.ts";
+import type { DurableStorage } from "../../../shared/storage/port.ts";
+import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
+import { test } from "../../support/process/sandbox-test.ts";
 
 const counter = {
   initial: () => ({ count: 0 }),

@@ -1,10 +1,16 @@
 import type { Entry, LogIndex } from "../../raft/types.ts";
-import type { Fingerprint } from "../../replica/messages.ts";
-import type { Uses } from "../../replica/node-context.ts";
 import type { Payload } from "../../storage/entry.ts";
 import { entryChecksum } from "../../storage/entry-checksum.ts";
+import type { LogStore } from "../../storage/log-store.ts";
+import type { RaftReader } from "../core.ts";
+import type { Fingerprint } from "../messages.ts";
+import type { LogTail } from "./log-tail.ts";
 
-type FingerprintContext = Uses<"log" | "raft" | "tail">;
+interface FingerprintParts {
+  readonly log: LogStore;
+  readonly raft: RaftReader;
+  readonly tail: LogTail;
+}
 
 /**
  * How many fingerprints are cached. Each is used several times: for each follower, for the responses, and with the next
@@ -19,12 +25,12 @@ const CACHED = 8;
  * rolled back too.
  */
 export class EntryFingerprints {
-  readonly #context: FingerprintContext;
+  readonly #parts: FingerprintParts;
   /** Recent fingerprints, newest first. Index and term are the key, because they identify an entry within one log. */
   readonly #cached: Fingerprint[] = [];
 
-  constructor(context: FingerprintContext) {
-    this.#context = context;
+  constructor(parts: FingerprintParts) {
+    this.#parts = parts;
   }
 
   /**
@@ -37,7 +43,7 @@ export class EntryFingerprints {
 
   /** Returns the fingerprint of the entry at `index`, or undefined if the log has no such entry. */
   at(index: LogIndex): Fingerprint | undefined {
-    const { raft, log, tail } = this.#context;
+    const { raft, log, tail } = this.#parts;
     const term = raft.termAt(index);
     if (index === 0 || term === undefined) return undefined;
     // A compacted entry is deleted or trimmed, so its fingerprint has only the index and the term.

@@ -1,15 +1,13 @@
-import { RaftLiteError } from "../../errors.ts";
-import { DELETION_SCHEMA } from "../../storage/deletion.ts";
-import type { EntryRow } from "../../storage/entry-row.ts";
-import { COMMAND_KIND, ENTRY_COLUMNS, entryOf, readable } from "../../storage/entry-row.ts";
-import type { LogStore } from "../../storage/log-store.ts";
-import type { DurableStorage } from "../../storage/port.ts";
-import { storeOpenings } from "../../storage/store-openings.ts";
-import { isBuiltIn, isReserved } from "../../storage/table-names.ts";
-import { dropObjects, schemaObjects, tableNames } from "../../storage/table-schema.ts";
-import { kindOf } from "./kind.ts";
-import type { StateMachine } from "./state-machine.ts";
-import { isNamedBy } from "./table-copies.ts";
+import { RaftLiteError } from "../errors.ts";
+import { DELETION_SCHEMA } from "./deletion.ts";
+import type { EntryRow } from "./entry-row.ts";
+import { COMMAND_KIND, ENTRY_COLUMNS, entryOf, readable } from "./entry-row.ts";
+import type { LogStore } from "./log-store.ts";
+import type { DurableStorage } from "./port.ts";
+import { storeOpenings } from "./store-openings.ts";
+import type { StateTables } from "./table-names.ts";
+import { isBuiltIn, isNamedBy, isReserved } from "./table-names.ts";
+import { dropObjects, schemaObjects, tableNames } from "./table-schema.ts";
 
 /**
  * Keeps a state machine away from the data of another kind. Each kind creates its tables before its first command, so they
@@ -19,6 +17,16 @@ import { isNamedBy } from "./table-copies.ts";
  * The in-memory kinds share their tables, because an object can convert the state of `defineStateMachine`. Their commands and
  * cluster versions keep them apart (common-version.ts).
  */
+
+/** `keys`: the key-value store's. `state`: those of `defineObject` and `defineStateMachine`. */
+export type BuiltInTables = "keys" | "state";
+
+/** The members of a `StateMachine` that show where it keeps its state. */
+interface Opener {
+  readonly volatile?: boolean | undefined;
+  readonly stateTables?: StateTables | undefined;
+  close?(): void;
+}
 
 const LAST_COMMAND = `SELECT ${ENTRY_COLUMNS} FROM entries WHERE kind = ? ORDER BY idx DESC LIMIT 1`;
 
@@ -31,9 +39,13 @@ const IN_SQL = "a state machine with its own SQL tables";
  * machine has created any table. Only `open` shows whether a user's class wraps the key-value store, so the result is a second
  * check, to be called after `open`.
  */
-export function checkStoredKind(storage: DurableStorage, log: LogStore, machine: StateMachine): () => void {
+export function checkStoredKind(
+  storage: DurableStorage,
+  log: LogStore,
+  machine: Opener,
+  builtIn?: BuiltInTables,
+): () => void {
   const { sql } = storage;
-  const kind = kindOf(machine);
   const tables = tableNames(sql);
   const hasStore = tables.includes("keys_written") || tables.includes("change_segments");
   const hasMemory = tables.includes("raft_state");
@@ -41,7 +53,7 @@ export function checkStoredKind(storage: DurableStorage, log: LogStore, machine:
   const isStoreTable = (name: string) => hasStore && isBuiltIn(name) && !isReserved(name);
   const isUsers = (name: string) => !isReserved(name) && !isStoreTable(name);
   const inSql = hasSql || tables.some(isUsers);
-  if (kind.type === "store" ? hasStore : machine.volatile && hasMemory) return () => undefined;
+  if (builtIn === "keys" ? hasStore : machine.volatile && hasMemory) return () => undefined;
 
   const content = contentOf(storage, log);
   if (content === "none") {
@@ -59,11 +71,10 @@ export function checkStoredKind(storage: DurableStorage, log: LogStore, machine:
       `The stored data belongs to ${writer}, but this node runs another kind of state machine. ${advice}`,
     );
   };
-  if (kind.type === "store") throw error();
+  if (builtIn === "keys") throw error();
   if (machine.volatile) {
     // A user's own volatile class may keep other data in tables.
-    const isDefined = kind.type === "object" || kind.drawsRandom;
-    if (hasStore || (isDefined ? inSql : hasSql)) throw error();
+    if (hasStore || (builtIn === "state" ? inSql : hasSql)) throw error();
     return () => undefined;
   }
   const openings = storeOpenings.get(sql);

@@ -1,15 +1,15 @@
 import { RaftLiteError } from "../errors.ts";
-import type { PeerDirectory } from "../membership/discovery/peer-directory.ts";
+import { problemReply } from "../peers/problem-reply.ts";
+import type { ExchangeReply, Introduction } from "../peers/wire/exchange.ts";
+import { decodeMessage } from "../peers/wire/message-forms.ts";
+import { protocolVersion } from "../peers/wire/wire.ts";
 import { KNOWN_CLUSTER_VERSION } from "../raft/cluster-version.ts";
 import type { Message, NodeId } from "../raft/types.ts";
 import { RELEASE } from "../release.ts";
 import type { MessageFields } from "../replica/codec/fields.ts";
 import { badMessage, parseObject } from "../replica/codec/fields.ts";
 import type { NodeMessage } from "../replica/messages.ts";
-import { problemReply } from "./problem-reply.ts";
-import type { ExchangeReply, Introduction } from "./wire/exchange.ts";
-import { decodeMessage } from "./wire/message-forms.ts";
-import { protocolVersion } from "./wire/wire.ts";
+import type { PeerDirectory } from "./discovery/peer-directory.ts";
 
 /**
  * Handles the routes that accept a single message of the Raft paper, for curl and for teaching. The sender is the candidate
