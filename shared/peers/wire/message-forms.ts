@@ -18,6 +18,8 @@ import type {
 } from "../../replica/messages.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { fromBase64 } from "../../util/base64.ts";
+import type { Field, Form } from "./form.ts";
+import { optional, required } from "./form.ts";
 
 /**
  * The schema of every message: its fields, in the order of the binary (packed) encoding. JSON decoding, packing and
@@ -38,8 +40,7 @@ interface Draft {
   fingerprint?: Fingerprint | undefined;
 }
 
-interface MessagePart {
-  readonly read: (fields: MessageFields, draft: Draft) => void;
+interface MessagePart extends Field<Draft> {
   readonly pack: (message: Draft, writer: PackedWriter) => void;
   readonly unpack: (reader: PackedReader, draft: Draft) => void;
 }
@@ -119,9 +120,7 @@ function flags(...all: readonly MessageFlag[]): MessagePart {
 /** Defines an optional field at the end of a binary (packed) message. Earlier releases neither write nor read such a field. */
 function last(name: string, kind: "name" | "count"): MessagePart {
   return {
-    read: (fields, draft) => {
-      if (fields.has(name)) draft[name] = fields[kind](name);
-    },
+    read: optional(name, kind).read,
     pack: (message, writer) => {
       const value = message[name];
       if (typeof value === "string") writer.text(value);
@@ -370,24 +369,8 @@ function readMember(value: unknown): MemberStatus {
   };
 }
 
-function readMembers(fields: MessageFields, draft: Draft): void {
-  if (fields.has("members")) draft.members = fields.list("members").map(readMember);
-}
-
-function readExpired(fields: MessageFields, draft: Draft): void {
-  if (fields.has("expired")) draft.expired = fields.texts("expired");
-}
-
-function field(name: string, kind: "nameOrNull" | "countOrNull" | "texts"): Pick<MessagePart, "read"> {
-  return {
-    read: (fields, draft) => {
-      draft[name] = fields[kind](name);
-    },
-  };
-}
-
 /** The remaining messages, which are encoded as JSON even inside a packed exchange. */
-const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[] | undefined } = {
+const JSON_FORMS: { readonly [type: string]: Form<Draft> | undefined } = {
   RequestVote: [
     term,
     sender("candidateId"),
@@ -405,23 +388,23 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[
   TimeoutNow: [term],
   MembersRequest: [
     count("call"),
-    field("remove", "nameOrNull"),
-    last("storeId", "name"),
-    last("transferTerm", "count"),
-    last("transferTo", "name"),
+    required("remove", "nameOrNull"),
+    optional("storeId", "name"),
+    optional("transferTerm", "count"),
+    optional("transferTo", "name"),
   ],
   MembersResponse: [
     count("call"),
-    { read: readMembers },
-    field("problem", "nameOrNull"),
-    last("storeId", "name"),
+    optional("members", (fields, name) => fields.list(name).map(readMember)),
+    required("problem", "nameOrNull"),
+    optional("storeId", "name"),
   ],
-  RenewRequest: [count("call"), field("timers", "texts"), { read: readExpired }],
+  RenewRequest: [count("call"), required("timers", "texts"), optional("expired", "texts")],
   RenewResponse: [count("call"), count("index")],
-  LevelRequest: [last("level", "count"), last("stateMachineVersion", "count")],
+  LevelRequest: [optional("level", "count"), optional("stateMachineVersion", "count")],
   SnapshotRequest: [count("snapshot"), count("offset"), count("maxBytes"), count("after")],
   ReadIndex: [term, count("readId")],
-  ReadIndexResponse: [term, count("readId"), field("readIndex", "countOrNull"), fingerprint],
+  ReadIndexResponse: [term, count("readId"), required("readIndex", "countOrNull"), fingerprint],
   LogsDiffer: [term, count("index"), fingerprint],
 };
 
@@ -435,7 +418,7 @@ export function decodeMessage(fields: MessageFields, from: NodeId, to: NodeId): 
   return draft as unknown as NodeMessage;
 }
 
-function own<Form>(forms: { readonly [type: string]: Form | undefined }, type: string): Form | undefined {
+function own<Value>(forms: { readonly [type: string]: Value | undefined }, type: string): Value | undefined {
   return Object.hasOwn(forms, type) ? forms[type] : undefined;
 }
 

@@ -1,21 +1,19 @@
 import { FIRST_CLUSTER_VERSION } from "../../raft/cluster-version.ts";
-import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
+import type { NodeId } from "../../raft/types.ts";
 import { badMessage, MessageFields, parseObject } from "../../replica/codec/fields.ts";
 import { encodeEntry, encodePayload } from "../../replica/codec/wire-entry.ts";
 import type { NodeMessage } from "../../replica/messages.ts";
 import type { LogEntry } from "../../storage/entry.ts";
-import type { KnownStore } from "../../storage/peer-records.ts";
 import { verifyText, withChecksum } from "./checksum.ts";
 import type {
   ExchangeRequest,
   ExchangeResponse,
   Introduction,
-  JoinOptions,
   RequestHead,
   ResponseHead,
-  RpcPart,
-  Sighting,
 } from "./exchange.ts";
+import type { Form } from "./form.ts";
+import { marker, object, objects, optional, readForm, required } from "./form.ts";
 import { decodeMessage } from "./message-forms.ts";
 
 /** Exchanges as JSON, with the paper's field names; unknown fields and unknown messages are ignored. */
@@ -51,105 +49,104 @@ export function encodeMessage(message: NodeMessage): string {
   return `${head.slice(0, -1)},"entries":[${(entries as readonly LogEntry[]).map(encodeEntry).join(",")}]}`;
 }
 
-export function decodeRequestHead(fields: MessageFields): RequestHead {
-  return {
-    ...decodeIntroduction(fields),
-    to: fields.has("to") ? fields.name("to") : "",
-    ...(fields.has("toStoreId") && { toStoreId: fields.text("toStoreId") }),
-    ...(fields.has("asksFor") && { asksFor: fields.name("asksFor") }),
-    ...(fields.booleanOr("surveys", false) && { surveys: true }),
-    ...(fields.has("depth") && { depth: fields.count("depth") }),
-    ...(fields.has("part") && { part: decodePart(fields.object("part")) }),
-    ...(fields.has("writeProblem") && {
-      writeProblem: fields.text("writeProblem").slice(0, MAX_NOTE_LENGTH),
-    }),
-    ...(fields.has("callProblem") && { callProblem: fields.text("callProblem").slice(0, MAX_NOTE_LENGTH) }),
-  };
+// The forms of an RPC's header. exchange.ts says what each field means.
+
+const POSITION: Form = [required("index", "count"), required("term", "count")];
+const KNOWN_STORE: Form = [required("storeId", "name"), required("run", "name"), ...POSITION];
+const JOIN_OPTIONS: Form = [optional("replaces", "name"), marker("stays"), optional("cluster", "name")];
+const STORED_LEADER: Form = [required("id", "name"), required("address", "name")];
+
+const RPC_PART: Form = [
+  required("call", "name"),
+  required("offset", "count"),
+  required("total", "count"),
+  required("data", "text"),
+];
+
+const SIGHTING: Form = [
+  required("id", "name"),
+  required("storeId", "name"),
+  required("address", "text"),
+  optional("run", "name"),
+];
+
+const INTRODUCTION: Form = [
+  // The sender's identity.
+  required("clusterId", readClusterId),
+  required("id", "name"),
+  required("storeId", "name"),
+  optional("run", "name"),
+  optional("generation", "count"),
+
+  // Versions.
+  optional("version", "count", protocolVersion),
+  optional("level", "count"),
+  optional("extraLevel", "count"),
+  optional("release", "name"),
+  optional("stateMachineVersion", "count"),
+
+  // Addresses of the sender and of its leader.
+  optional("address", "name"),
+  optional("otherAddresses", "names"),
+  optional("leaderAt", "name"),
+  optional("storedLeader", object(STORED_LEADER)),
+
+  // Forming or joining a cluster.
+  optional("size", "count"),
+  optional("joins", object(JOIN_OPTIONS)),
+  marker("noPlace"),
+
+  // Storage: free space and rollback detection.
+  marker("diskFull"),
+  optional("held", object(POSITION)),
+  optional("known", objects("known store", KNOWN_STORE)),
+  optional("problem", "name"),
+];
+
+const REQUEST_HEAD: Form = [
+  ...INTRODUCTION,
+
+  // The intended receiver.
+  optional("to", "name", ""),
+  optional("toStoreId", "text"),
+
+  // Questions to the receiver.
+  optional("asksFor", "name"),
+  marker("surveys"),
+
+  // Transport.
+  optional("depth", "count"),
+  optional("part", object(RPC_PART)),
+
+  // A leader's diagnostics.
+  optional("writeProblem", readNote),
+  optional("callProblem", readNote),
+];
+
+const RESPONSE_HEAD: Form = [
+  ...INTRODUCTION,
+  marker("denied"),
+  optional("cannotCall", "name"),
+  optional("sightings", objects("sighting", SIGHTING)),
+];
+
+function readClusterId(fields: MessageFields, name: string): string | null {
+  if (fields.has(name)) return fields.nameOrNull(name);
+  throw badMessage(
+    `field "${name}" is missing: send the cluster ID, or null if the sender has no cluster yet`,
+  );
 }
 
-function decodePart(fields: MessageFields): RpcPart {
-  return {
-    call: fields.name("call"),
-    offset: fields.count("offset"),
-    total: fields.count("total"),
-    data: fields.text("data"),
-  };
+function readNote(fields: MessageFields, name: string): string {
+  return fields.text(name).slice(0, MAX_NOTE_LENGTH);
+}
+
+export function decodeRequestHead(fields: MessageFields): RequestHead {
+  return readForm(REQUEST_HEAD, fields);
 }
 
 export function decodeResponseHead(fields: MessageFields): ResponseHead {
-  return {
-    ...decodeIntroduction(fields),
-    ...(fields.booleanOr("denied", false) && { denied: true }),
-    ...(fields.has("cannotCall") && { cannotCall: fields.name("cannotCall") }),
-    ...(fields.has("sightings") && { sightings: fields.list("sightings").map(decodeSighting) }),
-  };
-}
-
-function decodeSighting(value: unknown, position: number): Sighting {
-  const fields = MessageFields.of(value, `sighting ${position}`);
-  return {
-    id: fields.name("id"),
-    storeId: fields.name("storeId"),
-    address: fields.text("address"),
-    ...(fields.has("run") && { run: fields.name("run") }),
-  };
-}
-
-function decodeIntroduction(fields: MessageFields): Introduction {
-  if (!fields.has("clusterId")) {
-    throw badMessage(
-      'field "clusterId" is missing: send the cluster ID, or null if the sender has no cluster yet',
-    );
-  }
-  return {
-    version: fields.countOr("version", protocolVersion),
-    ...(fields.has("level") && { level: fields.count("level") }),
-    ...(fields.has("extraLevel") && { extraLevel: fields.count("extraLevel") }),
-    ...(fields.has("release") && { release: fields.name("release") }),
-    ...(fields.has("stateMachineVersion") && { stateMachineVersion: fields.count("stateMachineVersion") }),
-    clusterId: fields.nameOrNull("clusterId"),
-    id: fields.name("id"),
-    storeId: fields.name("storeId"),
-    ...(fields.has("size") && { size: fields.count("size") }),
-    ...(fields.has("run") && { run: fields.name("run") }),
-    ...(fields.has("address") && { address: fields.name("address") }),
-    ...(fields.has("otherAddresses") && { otherAddresses: fields.list("otherAddresses").map(decodeAddress) }),
-    ...(fields.has("generation") && { generation: fields.count("generation") }),
-    ...(fields.booleanOr("diskFull", false) && { diskFull: true }),
-    ...(fields.has("joins") && { joins: decodeJoinOptions(fields.object("joins")) }),
-    ...(fields.has("leaderAt") && { leaderAt: fields.name("leaderAt") }),
-    ...(fields.has("storedLeader") && {
-      storedLeader: {
-        id: fields.object("storedLeader").name("id"),
-        address: fields.object("storedLeader").name("address"),
-      },
-    }),
-    ...(fields.booleanOr("noPlace", false) && { noPlace: true }),
-    ...(fields.has("held") && { held: decodePosition(fields.object("held")) }),
-    ...(fields.has("known") && { known: fields.list("known").map(decodeKnownStore) }),
-    ...(fields.has("problem") && { problem: fields.name("problem") }),
-  };
-}
-
-function decodeAddress(address: unknown): string {
-  return MessageFields.of({ address }, "otherAddresses").name("address");
-}
-
-function decodeJoinOptions(fields: MessageFields): JoinOptions {
-  return {
-    ...(fields.has("replaces") && { replaces: fields.name("replaces") }),
-    ...(fields.booleanOr("stays", false) && { stays: true }),
-    ...(fields.has("cluster") && { cluster: fields.name("cluster") }),
-  };
-}
-
-function decodePosition(fields: MessageFields): { readonly index: LogIndex; readonly term: Term } {
-  return { index: fields.count("index"), term: fields.count("term") };
-}
-
-function decodeKnownStore(value: unknown, position: number): KnownStore {
-  const fields = MessageFields.of(value, `known store ${position}`);
-  return { storeId: fields.name("storeId"), run: fields.name("run"), ...decodePosition(fields) };
+  return readForm(RESPONSE_HEAD, fields);
 }
 
 /**
@@ -164,14 +161,20 @@ export function decodeResponse(text: string, self: NodeId): ExchangeResponse {
   return decodeExchange(text, decodeResponseHead, self);
 }
 
-function decodeExchange(text: string, decodeHead: typeof decodeIntroduction, to: NodeId): ExchangeResponse {
+function decodeExchange(
+  text: string,
+  decodeHead: (fields: MessageFields) => Introduction,
+  to: NodeId,
+): ExchangeResponse {
   verifyText(text);
   const fields = parseObject(text);
-  const head = decodeHead(fields);
-  const messages = fields
-    .list("messages")
-    .flatMap(
-      (value, position) => decodeMessage(MessageFields.of(value, `message ${position}`), head.id, to) ?? [],
-    );
-  return { ...head, messages };
+  // The messages are added to the header in place, because a copy of the header would slow down every RPC.
+  const exchange = decodeHead(fields) as Introduction & { messages: NodeMessage[] };
+  exchange.messages = [];
+  const values = fields.list("messages");
+  for (let at = 0; at < values.length; at++) {
+    const message = decodeMessage(MessageFields.of(values[at], `message ${at}`), exchange.id, to);
+    if (message !== null) exchange.messages.push(message);
+  }
+  return exchange;
 }

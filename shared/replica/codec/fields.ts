@@ -94,6 +94,13 @@ export class MessageFields {
     return list;
   }
 
+  names(name: string): readonly string[] {
+    const texts = this.texts(name);
+    if (texts.some((text) => text.length > MAX_NAME_LENGTH))
+      throw this.#wrong(name, `an array of strings of at most ${MAX_NAME_LENGTH} characters`);
+    return texts;
+  }
+
   object(name: string): MessageFields {
     const value = this.#values[name];
     if (typeof value !== "object" || value === null || Array.isArray(value))

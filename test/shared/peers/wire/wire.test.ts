@@ -1,7 +1,12 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { RaftLiteError } from "../../../../shared/errors.ts";
-import type { ExchangeRequest } from "../../../../shared/peers/wire/exchange.ts";
+import type {
+  ExchangeRequest,
+  Introduction,
+  RequestHead,
+  ResponseHead,
+} from "../../../../shared/peers/wire/exchange.ts";
 import { decodeRequest, decodeResponse, encodeExchange } from "../../../../shared/peers/wire/wire.ts";
 import { parseObject } from "../../../../shared/replica/codec/fields.ts";
 import { anyExchange } from "../../../support/virtual/arbitrary-messages.ts";
@@ -295,6 +300,9 @@ describe("an RPC body", () => {
     ["to", 5],
     ["toStoreId", null],
     ["size", -1],
+    ["diskFull", 1],
+    ["otherAddresses", [5]],
+    ["otherAddresses", ["x".repeat(257)]],
     ["messages", {}],
   ])("an RPC body with an invalid %s is rejected with an error that names the field", (field, value) => {
     expect(refusal(() => decode([], { [field]: value }))).toContain(`"${field}"`);
@@ -319,5 +327,67 @@ describe("an RPC body", () => {
   test("an RPC body may omit the fields `version` and `to`", () => {
     const { version: _version, to: _to, ...rest } = head;
     expect(decodeRequest(JSON.stringify(rest), "N")).toEqual({ ...rest, version: 1, to: "" });
+  });
+});
+
+describe("an RPC header", () => {
+  // `Required` makes the compiler demand every new field here. The tests then fail until a form declares it.
+  const introduction: Required<Introduction> = {
+    clusterId: "c",
+    id: "A",
+    storeId: "s",
+    run: "r",
+    generation: 1,
+    version: 2,
+    level: 3,
+    extraLevel: 4,
+    release: "1.2.3",
+    stateMachineVersion: 5,
+    address: "http://a",
+    otherAddresses: [":7001"],
+    leaderAt: "http://b",
+    storedLeader: { id: "B", address: "http://b" },
+    size: 3,
+    joins: { replaces: "C", stays: true, cluster: "c" },
+    noPlace: true,
+    diskFull: true,
+    held: { index: 7, term: 2 },
+    known: [{ storeId: "t", run: "q", index: 6, term: 1 }],
+    problem: "rolled back",
+  };
+
+  test("every field of a request is decoded", () => {
+    const request: Required<Omit<RequestHead, "padding">> = {
+      ...introduction,
+      to: "http://n",
+      toStoreId: "u",
+      asksFor: "p",
+      surveys: true,
+      depth: 1,
+      part: { call: "1", offset: 0, total: 9, data: "AAEC" },
+      writeProblem: "no majority",
+      callProblem: "answers with status 413",
+    };
+    expect(decode([], { ...request, padding: "x" })).toStrictEqual({ ...request, messages: [] });
+  });
+
+  test("every field of a response is decoded", () => {
+    const response: Required<ResponseHead> = {
+      ...introduction,
+      denied: true,
+      cannotCall: "B",
+      sightings: [{ id: "C", storeId: "v", address: "http://c", run: "o" }],
+    };
+    const exchange = { ...response, messages: [] };
+    expect(decodeResponse(encodeExchange(exchange), "N")).toStrictEqual(exchange);
+  });
+
+  test("absent fields stay absent, and false markers are dropped", () => {
+    expect(decode([], { diskFull: false, surveys: false })).toStrictEqual(head);
+  });
+
+  test("a leader's diagnostics are cut to 2,000 characters", () => {
+    const notes = (length: number) => ({ writeProblem: "w".repeat(length), callProblem: "c".repeat(length) });
+    expect(decode([], notes(2001))).toMatchObject(notes(2000));
   });
 });
