@@ -8,11 +8,12 @@ import type { HttpHost } from "../../shared/http/host.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { Host, Transport } from "../../shared/replica/ports.ts";
 import type { KeyValueStore } from "../../shared/store/key-value-store.ts";
+import { VirtualProcess } from "../../sim/cluster/virtual-process.ts";
 import type { SlowLink } from "../../test/support/virtual/slow-link.ts";
 import { VirtualEventLoop } from "./event-loop.ts";
 import type { Product } from "./product.ts";
 import { Meter, meteredStorage } from "./storage.ts";
-import { after, at, now, random32, sleep, TURN_MS } from "./time.ts";
+import { after, now, random32, scheduler, sleep, TURN_MS } from "./time.ts";
 
 /** The approximate duration of a network hop within one data center. */
 const HOP_MS = 0.1;
@@ -182,23 +183,9 @@ export class VirtualCluster {
   }
 
   #host(loop: VirtualEventLoop | undefined): Host {
-    let timerAt = Number.POSITIVE_INFINITY;
     return {
       transport: this.#transport(),
-      timer: {
-        set: (time, wake) => {
-          if (time === timerAt) return;
-          timerAt = time;
-          at(time, () => {
-            if (timerAt !== time) return;
-            timerAt = Number.POSITIVE_INFINITY;
-            wake();
-          });
-        },
-        clear: () => {
-          timerAt = Number.POSITIVE_INFINITY;
-        },
-      },
+      timer: new VirtualProcess(scheduler).createTimer(),
       clock: { now, wallTime: Date.now, ...(loop && { busyMs: () => loop.busyMs }) },
       defer: loop ? (task) => defer(() => loop.run(task)) : defer,
       random32,

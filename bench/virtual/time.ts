@@ -12,7 +12,8 @@ export const TURN_MS = 0.02;
 const EPOCH = 1_700_000_000_000;
 const MAX_RUN_MS = 3_600_000;
 
-let scheduler = new Scheduler();
+/** `resetTime` replaces it. */
+export let scheduler: Scheduler = new Scheduler();
 let random = new Random(1, "hosts");
 
 /** The timeouts that have neither fired nor been cleared. */
@@ -54,7 +55,7 @@ export function at(time: number, task: () => void): void {
 }
 
 export function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => scheduler.after(ms, resolve));
+  return scheduler.sleep(ms);
 }
 
 export function random32(): number {
@@ -72,17 +73,8 @@ export function resetTime(): void {
 }
 
 /** Lets virtual time pass until `work` has settled. */
-export async function run<Result>(work: Promise<Result>): Promise<Result> {
-  let isSettled = false;
-  void Promise.allSettled([work]).then(() => {
-    isSettled = true;
-  });
-  await new Promise(setImmediate);
-  const end = scheduler.now + MAX_RUN_MS;
-  while (!isSettled) {
-    if (scheduler.now > end || !(await scheduler.step())) throw new Error("the cluster is not responding");
-  }
-  return await work;
+export function run<Result>(work: Promise<Result>): Promise<Result> {
+  return scheduler.finish(work, MAX_RUN_MS);
 }
 
 Object.assign(globalThis, {

@@ -40,6 +40,31 @@ export class Scheduler {
     this.at(this.now + delay, run);
   }
 
+  sleep(delay: number): Promise<void> {
+    return new Promise((resolve) => this.after(delay, resolve));
+  }
+
+  /** Runs events until `isDone`. Resolves with false if `withinMs` has passed before that, or no event is left. */
+  async runUntil(isDone: () => boolean, withinMs: number = Number.POSITIVE_INFINITY): Promise<boolean> {
+    const end = this.now + withinMs;
+    while (!isDone()) if (this.now > end || !(await this.step())) return false;
+    return true;
+  }
+
+  /** Runs events until `work` has settled, and returns its result. Throws if that takes longer than `withinMs`. */
+  async finish<Result>(work: Promise<Result>, withinMs: number = Number.POSITIVE_INFINITY): Promise<Result> {
+    const end = this.now + withinMs;
+    let isSettled = false;
+    void Promise.allSettled([work]).then(() => {
+      isSettled = true;
+    });
+    await new Promise((resolve) => setImmediate(resolve));
+    await this.runUntil(() => isSettled, withinMs);
+    if (this.now > end) throw new Error(`still pending after ${withinMs} ms`);
+    if (!isSettled) throw new Error("the work waits, but nothing is scheduled");
+    return await work;
+  }
+
   /** Runs the next event. Resolves with false when there is none. */
   async step(): Promise<boolean> {
     const next = this.#due.pop();

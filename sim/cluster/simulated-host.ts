@@ -20,34 +20,26 @@ interface Surroundings extends Pick<World, "scheduler" | "network" | "counts"> {
 export function createSimulatedHost(
   machine: Endpoint,
   clock: MachineClock,
-  process: Pick<SimulatedProcess, "clock" | "deliver" | "later">,
+  process: Pick<SimulatedProcess, "clock" | "deliver" | "later" | "createTimer">,
   surroundings: Surroundings,
   random: Random,
   pipelines: boolean,
 ): Host {
   const { scheduler, observer } = surroundings;
-  /** Incremented whenever the timer is set or cleared, so that stale timeouts have no effect. */
-  let setting = 0;
   const pace = new PaceInvariant(machine.id, observer.report);
+  const lateTimer = process.createTimer((at) => {
+    const delay = Math.max(0, clock.trueMs(at - process.clock.now())) + random.between(0.01, 1);
+    return scheduler.now + delay;
+  });
+  // Timers fire late, never early. Check the time again, because a Durable Object's clock may have stopped meanwhile.
+  const arm = (at: number, wake: () => void): void =>
+    lateTimer.set(at, () => (process.clock.now() < at ? arm(at, wake) : wake()));
   const timer: Timer = {
     set(at, wake) {
-      const mine = ++setting;
       pace.timer(at, process.clock.now());
-      if (at === Number.POSITIVE_INFINITY) return;
-      const arm = () => {
-        const delay = Math.max(0, clock.trueMs(at - process.clock.now()));
-        // Timers fire late, never early. Check the time again, because a Durable Object's clock may have stopped meanwhile.
-        process.later(delay + random.between(0.01, 1), () => {
-          if (setting !== mine) return;
-          if (process.clock.now() < at) arm();
-          else wake();
-        });
-      };
-      arm();
+      arm(at, wake);
     },
-    clear() {
-      setting++;
-    },
+    clear: lateTimer.clear,
   };
   return {
     clock: process.clock,

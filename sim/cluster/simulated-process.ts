@@ -4,9 +4,10 @@ import type { StateMachine } from "../../shared/replica/state-machine/state-mach
 import type { Random } from "../random.ts";
 import type { ObservedDisk } from "./observed-disk.ts";
 import type { Scheduler } from "./scheduler.ts";
+import { VirtualProcess } from "./virtual-process.ts";
 
 /** One process of a node on a machine, from its start to its end. */
-export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk = ObservedDisk> {
+export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk = ObservedDisk> extends VirtualProcess {
   readonly clock: Clock;
   readonly stateMachine: Machine;
   readonly disk: Disk;
@@ -16,44 +17,18 @@ export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk 
   storageFailed = false;
   /** The node has reported a fatal error to its host. */
   givenUp = false;
-  /** Listeners that are called once when the process ends, for any reason. */
-  readonly onEnd = new Set<() => void>();
-  readonly #scheduler: Scheduler;
   readonly #random: Random;
-  isAlive = true;
-  /** The tasks that are queued while the process is paused. Null while it runs. */
-  #backlog: (() => void)[] | null = null;
 
   constructor(
     parts: { readonly clock: Clock; readonly stateMachine: Machine; readonly disk: Disk },
     scheduler: Scheduler,
     random: Random,
   ) {
+    super(scheduler);
     this.clock = parts.clock;
     this.stateMachine = parts.stateMachine;
     this.disk = parts.disk;
-    this.#scheduler = scheduler;
     this.#random = random;
-  }
-
-  get isPaused(): boolean {
-    return this.#backlog !== null;
-  }
-
-  /** Runs a task in the process. The task is queued if the process is paused, and dropped if it has ended. */
-  deliver(run: () => void): void {
-    if (!this.isAlive) return;
-    if (this.#backlog !== null) this.#backlog.push(() => this.deliver(run));
-    else run();
-  }
-
-  later(delay: number, run: () => void): void {
-    this.#scheduler.after(delay, () => this.deliver(run));
-  }
-
-  /** Simulates SIGSTOP: tasks are queued until `resume`. */
-  pause(): void {
-    this.#backlog ??= [];
   }
 
   /**
@@ -61,15 +36,8 @@ export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk 
    * sees its timer, disk and network events in no defined order.
    */
   resume(): void {
-    const waiting = this.#backlog ?? [];
-    this.#backlog = null;
+    const waiting = this.unpause();
     const backlog = this.#random.chance(0.5) ? waiting : this.#random.shuffle(waiting);
-    for (const [place, run] of backlog.entries()) this.#scheduler.after(0.01 * place, run);
-  }
-
-  end(): void {
-    this.isAlive = false;
-    this.#backlog = null;
-    for (const each of this.onEnd) each();
+    for (const [place, run] of backlog.entries()) this.scheduler.after(0.01 * place, run);
   }
 }

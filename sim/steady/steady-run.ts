@@ -63,28 +63,14 @@ export async function runSteady(
     network.add(node, [addresses.get(id) as string]);
     return node;
   });
-  await open();
+  await scheduler.finish(Promise.all(nodes.map((node) => node.open())));
   for (const node of nodes) node.start();
-  await until(() => firstLeaderMs < Number.POSITIVE_INFINITY, firstLeaderWithinMs);
+  await scheduler.runUntil(() => firstLeaderMs < Number.POSITIVE_INFINITY, firstLeaderWithinMs);
   ask(conditions.writesPerSecond, write);
   ask(conditions.readsPerSecond, (node) => node.read(options));
   const end = scheduler.now + virtualMs;
-  await until(() => scheduler.now >= end, virtualMs);
+  await scheduler.runUntil(() => scheduler.now >= end, virtualMs);
   return report();
-
-  async function open(): Promise<void> {
-    let opened: Promise<unknown> | undefined;
-    let isOver = false;
-    // Open the nodes inside an event, so that their promises settle before the next event.
-    scheduler.after(0, () => {
-      opened = Promise.all(nodes.map((node) => node.open())).finally(() => {
-        isOver = true;
-      });
-      opened.catch(() => {});
-    });
-    await until(() => isOver, Number.POSITIVE_INFINITY);
-    await opened;
-  }
 
   function note({ trace }: NodeEvent): void {
     const isLater = firstLeaderMs < Number.POSITIVE_INFINITY;
@@ -117,13 +103,6 @@ export async function runSteady(
   function write(node: RaftNode): Promise<unknown> {
     const text = `SET k${random.int(1, keys)}=${String(++value).padStart(valueBytes, "0")}`;
     return node.execute(TEXT_SCHEMA, encoder.encode(text), options);
-  }
-
-  async function until(isDone: () => boolean, withinMs: number): Promise<void> {
-    const end = scheduler.now + withinMs;
-    while (!isDone() && scheduler.now <= end) {
-      if (!(await scheduler.step())) return;
-    }
   }
 
   function report(): SteadyReport {
