@@ -7,7 +7,10 @@ import type { Scheduler } from "./scheduler.ts";
 import { VirtualProcess } from "./virtual-process.ts";
 
 /** One process of a node on a machine, from its start to its end. */
-export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk = ObservedDisk> extends VirtualProcess {
+export class SimulatedProcess<
+  Machine extends StateMachine = StateMachine,
+  Disk = ObservedDisk,
+> extends VirtualProcess {
   readonly clock: Clock;
   readonly stateMachine: Machine;
   readonly disk: Disk;

@@ -43,7 +43,10 @@ export class VirtualProcess {
       current = null;
     };
     const set = (deadline: number, wake: () => void): void => {
-      if (deadline === Number.POSITIVE_INFINITY) return clear();
+      if (deadline === Number.POSITIVE_INFINITY) {
+        clear();
+        return;
+      }
       const time = dueAt(deadline);
       // A node sets its timer in every turn, mostly to the same deadline. That needs no further event.
       if (current?.time === time) {

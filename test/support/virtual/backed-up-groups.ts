@@ -2,8 +2,7 @@ import { defineObject, RaftLiteError } from "../../../exports/main.ts";
 import type { BackupOptions } from "../../../exports/worker.ts";
 import { createRaftGroups } from "../../../exports/worker.ts";
 import type { PlatformBucket } from "../../../worker/platform/platform-types.ts";
-import { HibernatingPlatform } from "./hibernating-platform.ts";
-import { pause } from "./platform.ts";
+import { pause, VirtualPlatform } from "./platform.ts";
 
 export const MINUTE = 60_000;
 export const HOUR = 60 * MINUTE;
@@ -72,7 +71,8 @@ const notebookOf = (define: typeof defineObject) =>
 
 /** Groups of notebooks with a bucket. `deploy` resets all members, with other backup options or another release. */
 export function openBackedUpGroups(options: Partial<BackupOptions> | null = {}, alarm?: () => unknown) {
-  const platform = new HibernatingPlatform();
+  const platform = new VirtualPlatform({ hibernates: true });
+  platform.latencyMs = 20;
   const bucket = new MemoryBucket();
   platform.env.COPIES = bucket;
   function deploy(backups: Partial<BackupOptions> | null = {}, release = { createRaftGroups, defineObject }) {
