@@ -214,7 +214,7 @@ async function stop(recovery: Recovery): Promise<void> {
 function compareStored(recovery: Recovery): void {
   const byApplied = new Map<number, { readonly id: string; readonly tables: string }>();
   for (const machine of members(recovery).filter(({ hasLostDisk }) => !hasLostDisk)) {
-    const { applied, tables } = machine.stored();
+    const { applied, tables } = machine.disk.stored();
     const other = byApplied.getOrInsertComputed(applied, () => ({ id: machine.id, tables }));
     if (other.tables === tables) continue;
     const both = `${other.id} has stored ${other.tables}, ${machine.id} ${tables}`;

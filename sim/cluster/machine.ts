@@ -17,9 +17,10 @@ import type { ExchangeBody, TransportReply } from "../../shared/replica/ports.ts
 import type { StateMachine } from "../../shared/replica/state-machine/state-machine.ts";
 import type { MachineObserver } from "../invariants/monitor.ts";
 import type { Random } from "../random.ts";
-import { keyWithoutValue, STORE_TABLES, storedState } from "../workloads/store/stored-state.ts";
-import { CrashingStorage } from "./crashing-storage.ts";
+import { keyWithoutValue } from "../workloads/store/stored-state.ts";
+import type { CrashingStorage } from "./crashing-storage.ts";
 import type { MachineClock } from "./machine-clock.ts";
+import { MachineDisk } from "./machine-disk.ts";
 import { machineGlobals } from "./machine-globals.ts";
 import { nodeIdOf } from "./machine-names.ts";
 import type { Endpoint } from "./network.ts";
@@ -72,9 +73,6 @@ export interface SimulatedCluster<Machine extends StateMachine = StateMachine> e
   readonly machines: SimulatedMachine<Machine>[];
 }
 
-/** A disk quota in bytes that is large enough never to be reached in a simulation. */
-export const LARGE_QUOTA = 10e9;
-
 /** A host ends a process whose clean stop takes longer than this. */
 const stopWithinMs = 1800;
 
@@ -88,31 +86,10 @@ const COMPACTION = [
   { leastEntries: 1e9, leastBytes: 2000, keptEntries: 50, keptBytes: 1000, followerPatienceMs: 5000 },
 ];
 
-/**
- * Tables that are left out when replicas are compared, because they hold per-node data such as the identity and uncommitted
- * entries.
- */
-const ownTables = [
-  ...["meta", "hard_state", "entries", "raft_runs", "raft_peers", "host_alarm"],
-  // These tables may differ too, because each node snapshots an in-memory state machine on its own schedule.
-  ...["raft_state", "raft_state_chunks"],
-];
-
 /** One simulated computer: a clock, a disk that outlives its processes, and at most one process. */
 export class SimulatedMachine<Machine extends StateMachine = StateMachine> implements Endpoint {
   readonly options: MachineOptions<Machine>;
-  process: SimulatedProcess<Machine> | null = null;
-  /** How many times slower than usual the disk is. */
-  diskSlowdown = 1;
-  isStalled = false;
-  /** The maximum size of the machine's database, in bytes. */
-  quota = LARGE_QUOTA;
-  /** True if a disk failure has been injected, but no write or sync has hit it yet. */
-  failureIsDue = false;
-  /** The machine is gone permanently. */
-  hasLostDisk = false;
-  /** Whether the node has learned of its removal and exited. */
-  isRetired = false;
+  readonly disk: MachineDisk;
   /** The equivalent of `--join` for future starts. Null for an initial member. */
   joins: { readonly via: string; readonly joinOptions: JoinOptions } | null = null;
   /** The machine's current address. */
@@ -124,14 +101,14 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   wrongAddress: string | null = null;
   /** Called when a process has ended by itself. */
   onExit: () => void = () => {};
-  /** A hook that crashes the machine during its next sync, when entries are written but not yet durable. */
-  crashAtSync: (() => void) | null = null;
   readonly #world: World;
   /** The observer of the newest process. */
   #observer: MachineObserver;
   readonly #random: Random;
-  #storage: CrashingStorage;
+  #process: SimulatedProcess<Machine> | null = null;
   #power = true;
+  #hasLostDisk = false;
+  #isRetired = false;
 
   /** `copied` is the initial content of the machine's disk. */
   constructor(
@@ -145,11 +122,25 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     this.#world = world;
     this.#observer = observer;
     this.#random = options.random;
-    this.#storage = this.#diskFrom(copied);
+    this.disk = new MachineDisk(options, () => this.#process, copied);
   }
 
   get id(): NodeId {
     return this.options.id;
+  }
+
+  get process(): SimulatedProcess<Machine> | null {
+    return this.#process;
+  }
+
+  /** The machine is gone permanently. */
+  get hasLostDisk(): boolean {
+    return this.#hasLostDisk;
+  }
+
+  /** Whether the node has learned of its removal and exited. */
+  get isRetired(): boolean {
+    return this.#isRetired;
   }
 
   get port(): "open" | "closed" | "silent" {
@@ -160,11 +151,6 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   /** The node, while it runs and has not failed. */
   get node(): RaftNode | null {
     return this.process === null || this.process.givenUp ? null : this.process.node;
-  }
-
-  /** The size of its database, without free pages. */
-  get usedBytes(): number {
-    return this.#storage.usedBytes;
   }
 
   get isLeader(): boolean {
@@ -184,7 +170,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const { scheduler, counts } = this.#world;
     const observer = this.nextObserver(this.#observer);
     this.#observer = observer;
-    const disk = new ObservedDisk(this.#storage, {
+    const disk = new ObservedDisk(this.disk.storage, {
       committed: (count) => this.#world.monitor.logs.committedLog.slice(0, count),
       named: (configuration) => this.#world.monitor.names.configuration(configuration),
       written: (content, from) => observer.written(id, content, from),
@@ -196,7 +182,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const ownClock = this.options.runsAsDurableObject ? clock.ofDurableObject(later) : clock.ofProcess();
     const parts = { clock: ownClock, stateMachine: createStateMachine(), disk };
     const process: SimulatedProcess<Machine> = new SimulatedProcess<Machine>(parts, scheduler, this.#random);
-    this.process = process;
+    this.#process = process;
     counts.add("starts");
     // Everything that a restarted machine finds on its disk counts as durable.
     observer.started(id, disk.written);
@@ -245,7 +231,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
           this.#random,
           !options.runsAsDurableObject,
         ),
-        diskSpace: () => ({ used: this.usedBytes, quota: this.quota, free: LARGE_QUOTA }),
+        diskSpace: () => this.disk.space,
       },
       onEvent: (event) => observer.traced(id, event),
       recorder: this.#world.recordings?.recorder(id, process.clock),
@@ -282,7 +268,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   }
 
   #checkValues(): void {
-    const { sql } = this.#storage;
+    const { sql } = this.disk.storage;
     const tables = sql.exec("SELECT 1 AS found FROM sqlite_schema WHERE name = 'change_segments'").toArray();
     const key = tables.length === 0 ? null : keyWithoutValue(sql);
     if (key !== null)
@@ -301,27 +287,16 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     this.start(quiet);
   }
 
-  copyDisk(): CrashingStorage {
-    return this.#storage.copy({});
-  }
-
   /** Ends the process, and gives the machine a copy of `disk`, or an empty one. */
   replaceDisk(disk: CrashingStorage | null): void {
     this.crash(false);
-    this.#storage.close();
-    this.#storage = this.#diskFrom(disk);
-  }
-
-  #diskFrom(copied: CrashingStorage | null): CrashingStorage {
-    const delay = (done: () => void) =>
-      this.process?.later(this.#random.between(0.1, this.options.maxSyncMs) * this.diskSlowdown, done);
-    return copied?.copy({ delay }) ?? new CrashingStorage({ delay });
+    this.disk.replace(disk);
   }
 
   /** Destroys the machine and its disk permanently. */
   loseDisk(): void {
     this.crash(this.#random.chance(0.5));
-    this.hasLostDisk = true;
+    this.#hasLostDisk = true;
   }
 
   /**
@@ -346,42 +321,6 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     process.node.stop().then(exit, (error: unknown) => this.#onFatal(process, error));
     process.later(this.options.clock.trueMs(stopWithinMs), exit);
     return true;
-  }
-
-  /** No sync finishes until `unstallDisk`. */
-  stallDisk(): void {
-    this.isStalled = true;
-    this.#storage.stall();
-  }
-
-  unstallDisk(): void {
-    if (!this.isStalled) return;
-    this.isStalled = false;
-    const storage = this.#storage;
-    this.process?.deliver(() => storage.resume());
-  }
-
-  failDisk(what: "write" | "sync"): void {
-    this.failureIsDue = true;
-    if (what === "write") this.#storage.failNextWrite();
-    else this.#storage.failNextSync();
-  }
-
-  /** Returns a stopped node's applied index, and the rows of all tables that are derived from the log alone. */
-  stored(): { readonly applied: number; readonly tables: string } {
-    const { sql } = this.#storage;
-    const schema = "SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name";
-    const names = [...sql.exec<{ name: string }>(schema)].map(({ name }) => name);
-    const tables: unknown[] = names
-      .filter((name) => !ownTables.includes(name) && !STORE_TABLES.includes(name))
-      // Skip scratch tables, which hold an incoming snapshot or replaced data that is being removed.
-      .filter((name) => !name.startsWith("raft_scratch_"))
-      .map((name) => [name, sql.exec(`SELECT * FROM ${name}`).toArray()]);
-    if (names.includes("change_segments")) tables.push(storedState(sql));
-    const applied = names.includes("meta")
-      ? sql.exec<{ value: number }>("SELECT value FROM meta WHERE key = 'applied'").one().value
-      : 0;
-    return { applied, tables: JSON.stringify(tables, blobAsText) };
   }
 
   // ---- methods that the simulated network calls ----
@@ -429,9 +368,9 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   // ---- events of the process ----
 
   #onSync(): void {
-    const crash = this.crashAtSync;
+    const crash = this.disk.crashAtSync;
     if (crash === null) return;
-    this.crashAtSync = null;
+    this.disk.crashAtSync = null;
     this.#world.scheduler.after(this.#random.between(0, 0.1), crash);
   }
 
@@ -451,7 +390,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       if (!isRemoved && !process.storageFailed) this.#observer.failed(this.id, error);
       return;
     }
-    this.isRetired = isRemoved;
+    this.#isRetired = isRemoved;
     if (this.isRetired) this.#world.monitor.retired(this.id);
     else {
       if (!process.storageFailed) this.#observer.failed(this.id, error);
@@ -479,13 +418,9 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
    * never resolve.
    */
   protected takeDisk(): CrashingStorage {
-    const taken = this.#storage;
-    this.process = null;
-    this.crashAtSync = null;
-    this.isStalled = false;
-    this.failureIsDue = false;
-    if (this.#storage.unsynced > 0) this.#world.counts.add("crashes with unsynced writes");
-    this.#storage = taken.supersede(() => this.#random.float());
+    this.#process = null;
+    if (this.disk.storage.unsynced > 0) this.#world.counts.add("crashes with unsynced writes");
+    const taken = this.disk.detach();
     this.#observer.ended(this.id);
     this.#world.recordings?.ended(this.id);
     return taken;
@@ -500,8 +435,4 @@ export function pickMachine(
 ): SimulatedMachine {
   const leader = machines.find(({ isLeader }) => isLeader);
   return leader !== undefined && random.chance(ofLeader) ? leader : random.pick(machines);
-}
-
-function blobAsText(_key: string, value: unknown): unknown {
-  return value instanceof ArrayBuffer ? Buffer.from(value).toString("latin1") : value;
 }

@@ -95,7 +95,7 @@ export class ScriptedCluster {
         },
         world,
       );
-      if (quota !== undefined) machine.quota = quota;
+      if (quota !== undefined) machine.disk.quota = quota;
       if (machine instanceof SimulatedDurableObject) machine.isKeptRunning = true;
       network.add(machine, [addressOf(id)]);
       machine.start();

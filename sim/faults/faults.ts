@@ -16,7 +16,7 @@ export class Faults {
     crash: (faults, machine) => faults.#crash(machine, false),
     "power loss": (faults, machine) => faults.#crash(machine, true),
     "crash at sync": (faults, machine, random) => {
-      machine.crashAtSync = () => faults.#crash(machine, random.chance(0.5));
+      machine.disk.crashAtSync = () => faults.#crash(machine, random.chance(0.5));
     },
     "crash of new leaders": (faults, _, random) => faults.#crashNext("onLeader", random.int(1, 4)),
     "crash of voters": (faults, _, random) => faults.#crashNext("onVote", random.int(1, 5)),
@@ -34,8 +34,8 @@ export class Faults {
     "network storm": (faults) => faults.#storm(),
     "slow disk": (faults, machine) => faults.#slowDisks(machine),
     "stalled disk": (faults, machine) => faults.#stallDisk(machine),
-    "failing write": (_, machine) => machine.failDisk("write"),
-    "failing sync": (_, machine) => machine.failDisk("sync"),
+    "failing write": (_, machine) => machine.disk.failNext("write"),
+    "failing sync": (_, machine) => machine.disk.failNext("sync"),
     "clean stop": (_, machine) => machine.stop(),
     "clock step": (_, { options }, random) => options.clock.stepWallTime(random.between(-5000, 5000)),
   };
@@ -129,7 +129,7 @@ export class Faults {
     // End all faults now, which also restarts crashed machines. The checks in recovery.ts look only at running machines, so
     // they would skip a machine that is still down.
     for (const endFault of [...this.#faultEnds]) endFault();
-    for (const machine of machines.filter(({ failureIsDue }) => failureIsDue)) machine.restart();
+    for (const machine of machines.filter(({ disk }) => disk.failureIsDue)) machine.restart();
     network.profile = { ...this.#calm, lossRate: 0, duplicateRate: 0, longDelayRate: 0 };
     network.repeatsBroken = false;
     network.onRequest = null;
@@ -208,9 +208,9 @@ export class Faults {
   }
 
   #stallDisk(machine: SimulatedMachine): boolean {
-    if (machine.isStalled) return false;
-    machine.stallDisk();
-    this.#untilLater(this.#random.between(200, 3000), () => machine.unstallDisk());
+    if (machine.disk.isStalled) return false;
+    machine.disk.stall();
+    this.#untilLater(this.#random.between(200, 3000), () => machine.disk.unstall());
     return true;
   }
 
@@ -220,9 +220,9 @@ export class Faults {
     const others = random.shuffle(this.#cluster.machines.filter((machine) => machine !== first));
     const slowed = [first, ...others.slice(0, random.chance(0.5) ? 0 : random.int(0, others.length))];
     for (const machine of slowed) {
-      machine.diskSlowdown = random.between(20, 200);
+      machine.disk.slowdown = random.between(20, 200);
       this.#untilLater(random.between(300, 3000), () => {
-        machine.diskSlowdown = 1;
+        machine.disk.slowdown = 1;
       });
     }
   }

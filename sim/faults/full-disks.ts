@@ -1,5 +1,5 @@
 import type { SimulatedCluster } from "../cluster/machine.ts";
-import { LARGE_QUOTA } from "../cluster/machine.ts";
+import { LARGE_QUOTA } from "../cluster/machine-disk.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 
@@ -28,18 +28,18 @@ export function fillDisks(seed: number, cluster: SimulatedCluster): () => number
   let fullUntil = Number.NEGATIVE_INFINITY;
   if (random.chance(0.25)) duringFaults(cluster, random, meanGapMs, fill);
   return () => {
-    for (const machine of machines) machine.quota = LARGE_QUOTA;
+    for (const machine of machines) machine.disk.quota = LARGE_QUOTA;
     return Math.min(fullUntil, scheduler.now) + noticedWithinMs;
   };
 
   function fill(): void {
     counts.add("full disks");
     for (const machine of random.shuffle(machines).slice(0, random.int(1, machines.length))) {
-      machine.quota = FULL_QUOTA;
+      machine.disk.quota = FULL_QUOTA;
       const forMs = random.between(fullForMs.low, fullForMs.high);
       fullUntil = Math.max(fullUntil, scheduler.now + forMs);
       scheduler.after(forMs, () => {
-        machine.quota = LARGE_QUOTA;
+        machine.disk.quota = LARGE_QUOTA;
       });
     }
   }

@@ -68,7 +68,7 @@ export function refuseDirectory(
 
   function copy(): void {
     original.crash(false);
-    const copied = original.copyDisk();
+    const copied = original.disk.copy();
     const lastIndex = monitor.logs.of(original.id).durable.log.length;
     scheduler.after(random.between(1, 300), () => original.start());
     scheduler.after(random.between(keptMs.low, keptMs.high), () => replaceWhenCalm(lastIndex, () => copied));

@@ -49,7 +49,7 @@ export async function rollBackDurableObjects(
   const followers = random.shuffle(durableObjects.filter((one) => one !== leader));
   const holders = followers.splice(0, Math.floor(durableObjects.length / 2));
   leader.crash(false);
-  const earlier = leader.copyDisk();
+  const earlier = leader.disk.copy();
   leader.start();
   for (const follower of followers) follower.crash(false);
   const lost = random.int(1, 2);

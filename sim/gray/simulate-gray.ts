@@ -78,9 +78,9 @@ async function loseLargeMessages(
 }
 
 async function hangDisk(cluster: ScriptedCluster, victim: SimulatedMachine): Promise<void> {
-  victim.stallDisk();
+  victim.disk.stall();
   await keepWriting(cluster, 10, FAILOVER_BOUND_MS);
-  victim.unstallDisk();
+  victim.disk.unstall();
 }
 
 async function slowDownNode(
@@ -88,9 +88,9 @@ async function slowDownNode(
   victim: SimulatedMachine,
   random: Random,
 ): Promise<void> {
-  victim.diskSlowdown = random.between(20, 200);
+  victim.disk.slowdown = random.between(20, 200);
   await keepWriting(cluster, 10, FAILOVER_BOUND_MS);
-  victim.diskSlowdown = 1;
+  victim.disk.slowdown = 1;
 }
 
 async function cutOffFromPeers(cluster: ScriptedCluster, victim: SimulatedMachine): Promise<void> {

@@ -173,7 +173,7 @@ export async function simulateGroup(
 }
 
 function tablesWithData(member: SimulatedMachine): string[] {
-  const disk = member.copyDisk();
+  const disk = member.disk.copy();
   const tables = tablesHolding(disk.sql, DATA_MARK);
   disk.close();
   return tables;

@@ -79,7 +79,8 @@ export async function simulateSpace(seed: number, options: ScriptOptions): Promi
     await cluster.catchUp();
     await cluster.idle(FREED_WITHIN_MS);
     compare();
-    for (const { id, usedBytes } of machines) {
+    for (const { id, disk } of machines) {
+      const { usedBytes } = disk.storage;
       if (usedBytes <= EMPTY_BYTES) continue;
       throw cluster.violation(
         "space-follows-data",

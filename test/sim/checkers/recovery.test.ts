@@ -44,7 +44,7 @@ function recoveryOf(
       stop() {
         if (still.stops !== false) machine.process = null;
       },
-      stored: () => ({ applied: 1, tables: still.stored ?? "" }),
+      disk: { stored: () => ({ applied: 1, tables: still.stored ?? "" }) },
     };
     return machine as unknown as SimulatedMachine;
   });
