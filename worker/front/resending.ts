@@ -42,9 +42,14 @@ function isObjectWatch({ method, url }: Request): boolean {
   return method === "POST" && new URL(url).pathname.startsWith(OBJECT_PATH) && parametersOf(url).has("watch");
 }
 
-/** Whether the key-value store would only read for this transaction or text command. */
-async function isReadOfStore(request: Request): Promise<boolean> {
+function isRenewal({ method, url }: Request): boolean {
+  return method === "PUT" && new URL(url).pathname.startsWith("/v1/session/renew/");
+}
+
+/** Whether the key-value store may execute the request twice, because it only reads or renews a session. */
+async function isRepeatableInStore(request: Request): Promise<boolean> {
   const { pathname } = new URL(request.url);
+  if (isRenewal(request)) return true;
   if (!READS_IN_BODY.test(pathname)) return false;
   const text = await request.text();
   if (pathname !== "/v1/txn") return /^\s*get\s/i.test(String(fieldsOf(parseJson(text)).cmd));
@@ -58,7 +63,7 @@ async function isReadOfStore(request: Request): Promise<boolean> {
 export async function hedgeOf(copy: () => Request): Promise<(() => Request) | null> {
   const request = copy();
   const needsStore = !isIdempotent(request);
-  if (needsStore && !(await isReadOfStore(request))) return null;
+  if (needsStore && !(await isRepeatableInStore(request))) return null;
   // A blocking read has used up its wait at the first node.
   const url = waitOf(request) === null ? request.url : withParameters(request.url, { wait: "1ms" });
   return () => {
@@ -95,7 +100,8 @@ export async function repeatable(request: Request): Promise<(() => Request) | nu
   } else if (request.body !== null) {
     // Inside the Worker, the client library's requests have no length. They all have a timeout.
     const { pathname, searchParams } = new URL(url);
-    const isOfClient = isIdempotent(request) || (READS_IN_BODY.test(pathname) && searchParams.has("timeout"));
+    const mayBeRepeatable = READS_IN_BODY.test(pathname) || isRenewal(request);
+    const isOfClient = isIdempotent(request) || (mayBeRepeatable && searchParams.has("timeout"));
     const length = Number(headers.get("content-length") ?? (isOfClient ? 0 : Number.NaN));
     if (!(length <= CLIENT_BODY_LIMIT_BYTES)) return null;
     body = (await drainingHost.readBody(request, CLIENT_BODY_LIMIT_BYTES)) as BodyInit;

@@ -255,33 +255,30 @@ describe.for([
   ["group", "warm"],
   ["group", "new"],
   ["cluster", "warm"],
-] as const)(
-  "a %s keeps a default lock in a %s isolate",
-  { tags: ["long", "extended"] },
-  ([host, isolate]) => {
-    test.for(Array.from({ length: 12 }, (_, n) => 600 + 290 * n))(
-      "if its leader falls silent after %i ms",
-      async (ms) => {
-        const platform = new VirtualPlatform();
-        const createWorker = deploy(platform, host);
-        const warm = createWorker();
-        const fetch = (request: Request) => (isolate === "new" ? createWorker() : warm).fetch(request);
-        const client = createClient({ nodes: ["https://example.com/g/room"], fetch });
-        await platform.run(async () => {
-          await client.put("key", "1", { timeoutMs: 60_000 });
-          await pause(3000);
-          const { leader } = await client.command("GET key");
-          const lock = await client.lock("job");
-          await pause(ms);
-          platform.silent = leader;
-          vi.mocked(console.log).mockClear();
-          for (let steps = 0; steps < 250 && !lock.lost.aborted; steps++) await pause(100);
-          // Only a split vote excuses the loss: two election timeouts may exceed the lock's TTL. About 1 in 100 does.
-          if (lock.lost.aborted && hasSplitVote(loggedBesides(leader)))
-            expect(++excused).toBeLessThanOrEqual(2);
-          else expect(lock.lost.aborted).toBe(false);
-        });
-      },
-    );
-  },
-);
+  ["cluster", "new"],
+] as const)("a %s keeps a default lock in a %s isolate", { tags: "long" }, ([host, isolate]) => {
+  test.for(Array.from({ length: 12 }, (_, n) => 600 + 290 * n))(
+    "if its leader falls silent after %i ms",
+    async (ms) => {
+      const platform = new VirtualPlatform();
+      const createWorker = deploy(platform, host);
+      const warm = createWorker();
+      const fetch = (request: Request) => (isolate === "new" ? createWorker() : warm).fetch(request);
+      const client = createClient({ nodes: ["https://example.com/g/room"], fetch });
+      await platform.run(async () => {
+        await client.put("key", "1", { timeoutMs: 60_000 });
+        await pause(3000);
+        const { leader } = await client.command("GET key");
+        const lock = await client.lock("job");
+        await pause(ms);
+        platform.silent = leader;
+        vi.mocked(console.log).mockClear();
+        for (let steps = 0; steps < 250 && !lock.lost.aborted; steps++) await pause(100);
+        // Only a split vote excuses the loss: two election timeouts may exceed the lock's TTL. About 1 in 100 does.
+        if (lock.lost.aborted && hasSplitVote(loggedBesides(leader)))
+          expect(++excused).toBeLessThanOrEqual(2);
+        else expect(lock.lost.aborted).toBe(false);
+      });
+    },
+  );
+});
