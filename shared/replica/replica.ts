@@ -6,6 +6,7 @@ import { DiskWriter } from "./loop/disk-writer.ts";
 import { FlushPolicy } from "./loop/flush-policy.ts";
 import { GracefulShutdown } from "./loop/graceful-shutdown.ts";
 import { Loop } from "./loop/loop.ts";
+import { QuiescedSnapshot } from "./loop/quiesced-snapshot.ts";
 import type { Neighbors, VersionHold } from "./neighbors.ts";
 import type { Policy } from "./policy.ts";
 import { createPolicy } from "./policy-parts.ts";
@@ -74,7 +75,7 @@ export class Replica {
     const snapshotSender = services.attach(new SnapshotSender(parts, outbox));
     const snapshotReceiver = new SnapshotReceiver(parts, outbox);
     services.attach({ on: snapshotReceiver.on });
-    const backups = new Backups(parts);
+    const backups = services.attach(new Backups(parts));
     const compaction = new Compaction(parts, peerFacts, snapshotSender, backups);
     const storing = {
       backups,
@@ -85,12 +86,13 @@ export class Replica {
     const writer = new DiskWriter({ ...parts, ...storing });
     services.attach({ on: { erasing: (index) => this.#onErasing(index) } });
 
+    services.attach(new QuiescedSnapshot(parts));
+
     const loop = new Loop({
       ...parts,
       ...storing,
       reads,
       router,
-      snapshotSender,
       writer,
       writes,
     });
@@ -228,7 +230,6 @@ export class Replica {
   #onErasing(index: LogIndex): void {
     const { clock, options, raft, turns } = this.#parts;
     raft.step({ type: "shortened", index }, clock.now());
-    this.backups.endOpen();
     this.#compaction.abandon();
     this.writer.groupCommit.syncSoon();
     turns.schedule();

@@ -92,6 +92,8 @@ const IDLE: CompactionPhase = { name: "idle" };
  * with each write; the state machine drops its records of removed entries; free space is returned.
  */
 export class Compaction {
+  /** `poll` has nothing to do before this time, unless the node is quiesced. A flush ends the pause. */
+  pollAt: number = Number.NEGATIVE_INFINITY;
   readonly #parts: CompactionParts;
   readonly #peerFacts: PeerFacts;
   readonly #snapshotSender: SnapshotSender;
@@ -179,8 +181,13 @@ export class Compaction {
     return (this.#phase.name === "due" || this.#phase.name === "release") && this.needsWrite;
   }
 
-  /** Decides whether a compaction round is due, or continues the search for needed entries. Called in each loop turn. */
+  /** Decides whether a compaction round is due, or continues the search for needed entries. */
   poll(now: number): void {
+    this.#decide(now);
+    this.pollAt = this.isIdle ? now + PRESSED_RETRY_MS : Number.NEGATIVE_INFINITY;
+  }
+
+  #decide(now: number): void {
     this.#retention.poll(now);
     if (this.#snapshotSender.areRead && (this.#logPresses || this.#isMuchFreed)) {
       this.#snapshotSender.endIdle(now, (follower) => this.#peerFacts.canReach(follower));

@@ -42,7 +42,7 @@ export class LogRetention {
     this.#limits = limits;
   }
 
-  /** Refreshes the followers' progress if that is due. Called in each loop turn. */
+  /** Refreshes the followers' progress if that is due. */
   poll(now: number): void {
     if (now >= this.#polledAt + POLL_EVERY_MS) this.#refresh(now);
   }

@@ -77,7 +77,7 @@ export class DiskWriter {
       members.needsWrite ||
       compaction.needsWrite ||
       backups.needFlush ||
-      snapshotReceiver.needsWrite ||
+      (!snapshotReceiver.isIdle && snapshotReceiver.needsWrite) ||
       flushPolicy.isDue(now) ||
       (hasJustQuiesced && !flushPolicy.defers);
     this.groupCommit.start(now, flushesAll, flushesAll || flushPolicy.commitIsDue);
@@ -107,7 +107,9 @@ export class DiskWriter {
     if (!all) flushPolicy.saveCommit();
     applier.flush(all || needsFlush || backups.needFlush);
     compaction.write(needsFlush);
-    snapshotReceiver.write();
-    members.save(all || (lifecycle.losesMemory && log.applied > applied));
+    if (!snapshotReceiver.isIdle) snapshotReceiver.write();
+    const hasFlushed = log.applied > applied;
+    if (hasFlushed) compaction.pollAt = Number.NEGATIVE_INFINITY;
+    members.save(all || (lifecycle.losesMemory && hasFlushed));
   }
 }

@@ -3,9 +3,7 @@ import type { GroupCommit } from "../disk/group-commit.ts";
 import type { Neighbors } from "../neighbors.ts";
 import type { AlarmReason } from "../options.ts";
 import type { Reads } from "../reads/reads.ts";
-import type { Backups } from "../snapshots/backups.ts";
 import type { SnapshotReceiver } from "../snapshots/snapshot-receiver.ts";
-import type { SnapshotSender } from "../snapshots/snapshot-sender.ts";
 import type { ReplicaState } from "../state.ts";
 import type { CommandRouter } from "../writes/command-router.ts";
 import type { Writes } from "../writes/writes.ts";
@@ -14,16 +12,13 @@ import type { DiskWriter } from "./disk-writer.ts";
 import type { FlushPolicy } from "./flush-policy.ts";
 import { PersistAndSend } from "./persist-and-send.ts";
 import { QuiescedCaches } from "./quiesced-caches.ts";
-import { QuiescedSnapshot } from "./quiesced-snapshot.ts";
 
 interface LoopParts extends ReplicaState, Neighbors {
-  readonly backups: Backups;
   readonly compaction: Compaction;
   readonly flushPolicy: FlushPolicy;
   readonly reads: Reads;
   readonly router: CommandRouter;
   readonly snapshotReceiver: SnapshotReceiver;
-  readonly snapshotSender: SnapshotSender;
   readonly writer: DiskWriter;
   readonly writes: Writes;
   restartFrom(installSnapshot: () => void): void;
@@ -41,7 +36,6 @@ export class Loop {
   readonly #persistAndSend: PersistAndSend;
   readonly #driver: CoreDriver;
   readonly #quiescedCaches: QuiescedCaches | null;
-  readonly #quiescedSnapshot: QuiescedSnapshot;
   /** A node outside its peers' cluster sets no timer for the core. */
   #wasOutside = false;
   #hasStoppedApplying = false;
@@ -55,7 +49,6 @@ export class Loop {
     this.#persistAndSend = new PersistAndSend(parts, this.#groupCommit);
     this.#driver = new CoreDriver({ ...parts, persistAndSend: this.#persistAndSend });
     this.#quiescedCaches = parts.options.dropsCachesWhenQuiesced ? new QuiescedCaches(parts) : null;
-    this.#quiescedSnapshot = new QuiescedSnapshot(parts);
   }
 
   /** The order of the phases, and of the calls in each, determines the order of the node's side effects. */
@@ -124,18 +117,18 @@ export class Loop {
 
   /** Phase 3: sends the queued messages. It precedes the write, so that all nodes write in parallel (thesis 10.2.1). */
   #send(now: number): void {
-    const { backups, outbox, replies, services, snapshotReceiver, snapshotSender } = this.#parts;
+    const { outbox, raft, replies, services, snapshotReceiver } = this.#parts;
     services.emit("sending", now);
     replies.settle(this.#persistAndSend.durable, now);
-    snapshotSender.expire(now);
-    backups.poll();
-    snapshotReceiver.poll(now);
+    if (!snapshotReceiver.isIdle || raft.snapshotFrom !== null) snapshotReceiver.poll(now);
     outbox.flush(now);
   }
 
   /** Ends this replica if a snapshot has arrived completely and no write is in flight. Returns whether it did. */
   #restartFromSnapshot(): boolean {
-    const installSnapshot = this.#groupCommit.isWriting ? null : this.#parts.snapshotReceiver.finish();
+    const { snapshotReceiver } = this.#parts;
+    const installSnapshot =
+      snapshotReceiver.isIdle || this.#groupCommit.isWriting ? null : snapshotReceiver.finish();
     if (installSnapshot === null) return false;
     this.#parts.restartFrom(installSnapshot);
     return true;
@@ -143,13 +136,13 @@ export class Loop {
 
   /** Phase 4: starts one transaction and one sync for everything that is queued. Does not wait for the sync. */
   #persist(now: number): void {
-    const { compaction, flushPolicy, services, writer } = this.#parts;
+    const { compaction, flushPolicy, raft, services, writer } = this.#parts;
     const hasJustQuiesced = flushPolicy.quiesces(now);
     if (hasJustQuiesced) {
       services.emit("quiesced", now);
       this.#applySome(now);
     }
-    compaction.poll(now);
+    if (now >= compaction.pollAt || raft.quiet) compaction.poll(now);
     writer.start(hasJustQuiesced);
   }
 
@@ -163,7 +156,6 @@ export class Loop {
     const needed = Math.min(raft.durableIndex, applier.passed);
     tail.evict(needed, raft.replicatedIndex);
     this.#quiescedCaches?.poll(now, needed);
-    this.#quiescedSnapshot.poll(now);
   }
 
   /** Applies the entries that are due, and tells the services that wait for the applied index. */
@@ -216,7 +208,7 @@ export class Loop {
       services.dueAt,
       Math.min(outbox.rpcAt, replies.replyAt),
       Math.min(this.#persistAndSend.stallAt, writer.dueAt, compaction.deadline, snapshotReceiver.restsUntil),
-      Math.min(this.#quiescedCaches?.deadline ?? Number.POSITIVE_INFINITY, this.#quiescedSnapshot.deadline),
+      this.#quiescedCaches?.deadline ?? Number.POSITIVE_INFINITY,
     );
     options.host.timer.set(at, this.#schedule);
   }

@@ -1,4 +1,6 @@
+import type { LogIndex } from "../../raft/types.ts";
 import type { RaftReader } from "../core.ts";
+import type { EventHandlers, Service } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import type { Turns } from "../turns.ts";
 
@@ -18,22 +20,28 @@ const WAIT_MS = 2000;
  * Snapshots a volatile state machine before its node may be evicted, because each wakeup reads every entry since the last
  * snapshot (`snapshotAfterEntries`). A busy node has no wakeups, so it takes no such snapshots.
  */
-export class QuiescedSnapshot {
+export class QuiescedSnapshot implements Service {
   /** When the snapshot is due; Infinity if none is planned. */
-  deadline = Number.POSITIVE_INFINITY;
+  dueAt: number = Number.POSITIVE_INFINITY;
+  awaitedIndex: LogIndex = Number.POSITIVE_INFINITY;
+  readonly on: EventHandlers = {
+    quiesced: () => {
+      this.awaitedIndex = 0;
+    },
+  };
   readonly #parts: QuiescedSnapshotParts;
 
   constructor(parts: QuiescedSnapshotParts) {
     this.#parts = parts;
   }
 
-  /** Call it in each loop turn, after applying entries. */
-  poll(now: number): void {
+  applied(now: number): void {
     const { raft, applier } = this.#parts;
+    if (!raft.quiet) this.awaitedIndex = Number.POSITIVE_INFINITY;
     const isNeeded = raft.quiet && applier.hasLongReplay;
-    this.deadline = isNeeded ? Math.min(this.deadline, now + WAIT_MS) : Number.POSITIVE_INFINITY;
-    if (now < this.deadline) return;
-    this.deadline = Number.POSITIVE_INFINITY;
+    this.dueAt = isNeeded ? Math.min(this.dueAt, now + WAIT_MS) : Number.POSITIVE_INFINITY;
+    if (now < this.dueAt) return;
+    this.dueAt = Number.POSITIVE_INFINITY;
     applier.storeStateSoon();
     this.#parts.turns.schedule();
   }

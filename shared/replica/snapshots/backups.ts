@@ -5,6 +5,7 @@ import type { LogTail } from "../log/log-tail.ts";
 import type { ReplicaOptions } from "../options.ts";
 import { unavailableError } from "../refusals.ts";
 import type { Backup } from "../requests.ts";
+import type { EventHandlers, Service } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import type { MachineKind } from "../state-machine/kind.ts";
 import { canCopyCurrent } from "../state-machine/kind.ts";
@@ -33,7 +34,9 @@ interface PendingBackup {
 }
 
 /** Serves backups of this node's data. Each client reads its own copy at its own pace. */
-export class Backups {
+export class Backups implements Service {
+  pollAt: number = Number.POSITIVE_INFINITY;
+  readonly on: EventHandlers = { erasing: () => this.#endOpen() };
   readonly #parts: BackupsParts;
   #waiting: PendingBackup[] = [];
   readonly #open = new Set<Backup>();
@@ -74,14 +77,15 @@ export class Backups {
     return await new Promise((resolve, reject) => {
       const { applied: index, appliedTerm: term } = this.#parts.applier;
       this.#waiting.push({ index, term, resolve, reject });
+      this.pollAt = Number.NEGATIVE_INFINITY;
       this.#parts.turns.schedule();
     });
   }
 
-  /** Starts the waiting backups once their data is written. Called in each loop turn. */
+  /** Starts the waiting backups once their data is written. */
   poll(): void {
-    if (this.#waiting.length === 0 || this.needFlush) return;
-    if (!this.#waiting.every((one) => this.#isWritten(one))) return;
+    if (this.needFlush || !this.#waiting.every((one) => this.#isWritten(one))) return;
+    this.pollAt = Number.POSITIVE_INFINITY;
     for (const { index, resolve, reject } of this.#waiting.splice(0)) {
       try {
         resolve(this.open(false, index));
@@ -150,13 +154,13 @@ export class Backups {
   }
 
   /** Ends the copies that have begun. Their readers get an error. */
-  endOpen(): void {
+  #endOpen(): void {
     for (const backup of [...this.#open]) backup.end();
   }
 
   /** Aborts all open and waiting backups when the node stops. */
   close(): void {
-    this.endOpen();
+    this.#endOpen();
     const error = unavailableError("stopping", this.#parts.id, "none");
     for (const { reject } of this.#waiting.splice(0)) reject(error);
   }

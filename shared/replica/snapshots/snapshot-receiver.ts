@@ -123,6 +123,8 @@ interface Reading {
  * fetched.
  */
 export class SnapshotReceiver {
+  /** Whether nothing is left of any snapshot. `poll` must then be called only once the core has been offered one. */
+  isIdle = false;
   readonly on: EventHandlers = {
     SnapshotPart: (part) => this.take(part),
     rpcFailed: ({ messages }, now) => {
@@ -178,12 +180,15 @@ export class SnapshotReceiver {
     const { raft, id, log, diskQuota } = this.#parts;
     if (now >= this.restsUntil) this.restsUntil = Number.POSITIVE_INFINITY;
     const from = raft.snapshotFrom;
+    this.isIdle = false;
     if (from === null) {
       diskQuota.lackingForSnapshot = 0;
       // No snapshot is on offer now, perhaps because of an election. Keep the received data, which the next leader's
       // snapshot can reuse. But discard it if the log has grown, because a leader is then sending the missing entries
       // directly.
       if (this.#reading !== null && log.lastIndex > this.#reading.lastIndex) this.#reading = null;
+      this.isIdle =
+        this.#reading === null && !this.takesSpace && this.restsUntil === Number.POSITIVE_INFINITY;
       return;
     }
     if (now < this.#notBefore) return;

@@ -60,6 +60,7 @@ interface Served {
 
 /** Sends snapshots to followers that need compacted entries. Each follower reads its own snapshot. */
 export class SnapshotSender implements Service {
+  pollAt: number = Number.POSITIVE_INFINITY;
   readonly on: EventHandlers = {
     SnapshotRequest: (request, now) => this.answer(request, now),
     ReadIndex: ({ readId }) => {
@@ -149,11 +150,13 @@ export class SnapshotSender implements Service {
       busyUntil: 0,
     };
     this.#served.set(from, served);
+    this.pollAt = Number.NEGATIVE_INFINITY;
     return served;
   }
 
   /** Drops the snapshot transfers whose followers have stopped sending requests. */
-  expire(now: number): void {
+  poll(now: number): void {
+    if (this.#served.size === 0) this.pollAt = Number.POSITIVE_INFINITY;
     for (const [follower, { askedAt, index }] of this.#served) {
       if (askedAt + (index === null ? TIMEOUT_MS : START_TIMEOUT_MS) <= now) this.#end(follower);
     }
