@@ -1,5 +1,6 @@
 import type { ServerResponse } from "node:http";
 import { Agent, request } from "node:http";
+import type { Socket } from "node:net";
 import { Server } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { afterEach, describe, expect, test, vi } from "vitest";
@@ -381,20 +382,23 @@ describe("close", () => {
 });
 
 test("a client that leaves before an early 429 keeps no timer running", async () => {
-  const [arrived, left] = [Promise.withResolvers<void>(), Promise.withResolvers<Response>()];
+  const [arrived, left] = [Promise.withResolvers<Socket>(), Promise.withResolvers<Response>()];
   const handler = (request: object) => {
-    nodeExchange(request as Request)!.req.on("close", () => left.resolve(new Response("", { status: 429 })));
-    arrived.resolve();
+    const { req } = nodeExchange(request as Request)!;
+    req.on("close", () => left.resolve(new Response("", { status: 429 })));
+    arrived.resolve(req.socket);
     return left.promise;
   };
   const server = await listen({ host: "127.0.0.1", port: 0, handler });
   servers.push(server);
   const client = new RawClient(server.port);
   client.send("PUT /a HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: 1000\r\n\r\nxx");
-  await arrived.promise;
+  const socket = await arrived.promise;
   const timers = vi.spyOn(globalThis, "setTimeout");
   client.socket.resetAndDestroy();
   const linger = () => timers.mock.results[timers.mock.calls.findIndex(([, ms]) => ms === 60_000)]?.value;
-  await vi.waitUntil(linger);
-  expect(linger().hasRef()).toBe(false);
+  await left.promise;
+  // Wine delivers the reset as an ordinary end, after which the server sends nothing.
+  await vi.waitUntil(() => linger() ?? socket.writableEnded);
+  expect(linger()?.hasRef()).not.toBe(true);
 });
