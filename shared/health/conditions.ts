@@ -74,6 +74,8 @@ interface NodeCondition<Name extends Blocker | Symptom> {
  *
  * Peers' messages have no row, because a node that serves no client must still vote and replicate. The exception is
  * `quarantined`, under which peers/ neither sends nor accepts Raft messages.
+ *
+ * `blockerOf` repeats the rows `request` and `pending` as shortcuts. Change both places together.
  */
 export const CHECKS = {
   /**
@@ -204,26 +206,23 @@ export class NodeConditions implements Availability {
 
   /** Returns the first condition of the row that holds, or null. */
   firstOf<Name extends Blocker | Symptom>(row: readonly Name[]): NodeCondition<Name> | null {
-    const parts = this.#parts;
     for (const name of row) {
-      // Test these six conditions inline, without calling `#describe`, because they are checked for every write or loop
-      // turn.
-      const isRuledOut =
-        (name === "stopping" && parts.turns.isOpen) ||
-        (name === "quarantined" && parts.peerRecords.problem === null) ||
-        (name === "unfit-program" && parts.fitness.problem === null) ||
-        (name === "restored-directory" && !this.#mayAwaitJoiner) ||
-        (name === "not-a-member" && parts.directory.discovery.outside === null) ||
-        (name === "program-too-old" && parts.applier.problem === null);
-      const text = isRuledOut ? null : this.#describe(name);
+      const text = this.#describe(name);
       if (text === null) continue;
-      const { id, start } = parts.options;
-      return { name, text: withFittingAdvice(text, id, start?.type === "auto-join") };
+      const { id, options } = this.#parts;
+      return { name, text: withFittingAdvice(text, id, options.start?.type === "auto-join") };
     }
     return null;
   }
 
   blockerOf(kind: RequestKind): Unavailable | null {
+    const { applier, directory, fitness, peerRecords, turns } = this.#parts;
+    // Shortcuts for the two rows that are checked in every turn and for every write. They save a call for each condition.
+    if (fitness.problem === null) {
+      if (kind === "pending" && applier.problem === null && directory.discovery.outside === null) return null;
+      if (kind === "request" && turns.isOpen && peerRecords.problem === null && !this.#mayAwaitJoiner)
+        return null;
+    }
     const blocker = this.firstOf<Blocker>(CHECKS[kind]);
     return blocker && { name: blocker.name, errorOf: (outcome) => this.#errorOf(blocker, outcome) };
   }
@@ -240,38 +239,34 @@ export class NodeConditions implements Availability {
   }
 
   whyNoAnswer(): string | null {
-    const { slowDisk } = this.#parts;
-    const { view } = this.#parts.durable;
-    const cause = view.leader === null ? this.whyNoLeader() : this.#describe("leader-unreachable");
+    const { durable, slowDisk, watch } = this.#parts;
+    const cause = durable.view.leader === null ? this.whyNoLeader() : watch.leaderProblem();
     const { problem } = slowDisk;
     return cause === null || problem === null ? (cause ?? problem) : `${cause}; ${problem}`;
   }
 
-  /** Returns the text of a condition that `firstOf` has not ruled out, or null if the condition does not hold. */
+  /** Returns the text of a condition, or null if the condition does not hold. */
   #describe(name: Blocker | Symptom): string | null {
-    const { id, applier, catchUp, diskQuota, log, raft } = this.#parts;
-    const { view } = this.#parts.durable;
-    const { directory, divergence, rollbackDetector, watch } = this.#parts;
+    const { applier, catchUp, directory, diskQuota, divergence, durable, fitness } = this.#parts;
+    const { id, raft, rollbackDetector, turns, watch } = this.#parts;
+    const { view } = durable;
     switch (name) {
       case "stopping":
-        return `node ${id} is stopping`;
+        return turns.isOpen ? null : `node ${id} is stopping`;
       case "quarantined":
         return rollbackDetector.problem;
       case "unfit-program":
-        return this.#parts.fitness.problem!.message;
+        return fitness.problem?.message ?? null;
       case "not-a-member":
-        return directory.discovery.outside!.message;
+        return directory.discovery.outside?.message ?? null;
       case "program-too-old":
-        return oldProgramText(applier.problem!);
+        return applier.problem === null ? null : oldProgramText(applier.problem);
       case "contradicted":
         return view.contradictedBy && contradictionText(view.contradictedBy);
       case "diverged":
         return divergence.problem;
       case "restored-directory":
-        this.#mayAwaitJoiner = log.configurations.every(({ configuration }) =>
-          nodesOf(configuration).every(({ storeId }) => storeId === log.storeId),
-        );
-        return this.#mayAwaitJoiner ? unjoinedRestoreText(id) : null;
+        return this.#awaitsJoiner() ? unjoinedRestoreText(id) : null;
       case "no-data":
         return catchUp.hasData
           ? null
@@ -289,24 +284,31 @@ export class NodeConditions implements Availability {
       case "contact-lost":
         return this.#describeSilence();
       case "leader-unreachable":
-        return watch.leaderReach.problem() ?? watch.forwards.problem();
+        return watch.leaderProblem();
       case "rpcs-refused":
-        return watch.commits.callProblem();
+        return watch.callProblem();
       case "no-majority":
-        return watch.majority.cause();
+        return watch.majorityProblem();
       case "commits-stalled":
-        return view.role === "Leader" ? watch.commits.writeProblem() : null;
+        return view.role === "Leader" ? watch.writeProblem() : null;
       case "catching-up":
         return catchUp.problem;
     }
   }
 
+  #awaitsJoiner(): boolean {
+    const { log } = this.#parts;
+    this.#mayAwaitJoiner &&= log.configurations.every(({ configuration }) =>
+      nodesOf(configuration).every(({ storeId }) => storeId === log.storeId),
+    );
+    return this.#mayAwaitJoiner;
+  }
+
   #describeSilence(): string | null {
-    const { raft, clock } = this.#parts;
-    const maxElectionTimeoutMs = raft.maxElectionTimeoutMs();
+    const { clock, raft } = this.#parts;
     const now = clock.now();
     const silentMs = now - (raft.contactAt() ?? now);
-    if (silentMs <= maxElectionTimeoutMs) return null;
+    if (silentMs <= raft.maxElectionTimeoutMs()) return null;
     const whom = raft.role === "Leader" ? "a majority" : `leader ${raft.leader}`;
     return `no contact with ${whom} for ${(silentMs / 1000).toFixed(1)} s`;
   }

@@ -46,9 +46,9 @@ export class MetricsReader {
 
   /** The caller supplies `isHealthy`, because `health` reads the log, which a snapshot may have replaced. */
   read(isHealthy: boolean): readonly Metric[] {
-    const { applier, log, reporter, slowDisk } = this.#parts;
-    const { view } = this.#parts.durable;
-    const { directory, groupCommit, policy, reads, writes } = this.#parts;
+    const { applier, directory, durable, groupCommit, log, policy, reads, reporter, slowDisk, writes } =
+      this.#parts;
+    const { view } = durable;
     const blockingReads = reads.blocking;
     const { counters } = reporter;
     return [
@@ -110,9 +110,9 @@ export class MetricsReader {
   }
 
   readFamilies(): readonly MetricFamily[] {
-    const { id, reporter } = this.#parts;
-    const { view } = this.#parts.durable;
-    const timeoutMs = this.#parts.raft.maxElectionTimeoutMs();
+    const { durable, id, raft, reporter } = this.#parts;
+    const { view } = durable;
+    const timeoutMs = raft.maxElectionTimeoutMs();
     return [
       {
         name: "build_info",
@@ -125,7 +125,7 @@ export class MetricsReader {
         help: "Entries that a follower has not acknowledged. Reported by the leader.",
         type: "gauge",
         samples: view.peers.flatMap((peer) => {
-          const value = this.#parts.durable.knownLagOf(peer);
+          const value = durable.knownLagOf(peer);
           return value === null ? [] : { labels: { follower: peer.id }, value };
         }),
       },

@@ -70,11 +70,9 @@ export class StatusReader {
   }
 
   #status(logLimit: number, summarize: Summarize | undefined): LazyStatus {
-    const { id, log, raft, applier, tail, catchUp } = this.#parts;
-    const { view } = this.#parts.durable;
+    const { applier, catchUp, conditions, directory, durable, id, log, raft, tail, watch } = this.#parts;
+    const { view } = durable;
     const space = spaceOf(this.#parts);
-    const { directory } = this.#parts;
-    const { health, commits } = this.#parts.watch;
     // Take the lower index, because `view` may not reflect a log truncation that is still being written.
     const durableIndex = Math.min(view.durableIndex, raft.durableIndex);
     // Entries that a crash would lose are not shown, unless a majority holds them.
@@ -103,32 +101,43 @@ export class StatusReader {
         quiet: view.quiet,
         ...(view.configuration?.learners?.some((learner) => learner.id === id) && { learner: true }),
         ...(view.leader !== null && catchUp.lacksEntries && { lacksEntries: true }),
-        writeProblem: commits.writeProblem(),
+        writeProblem: watch.writeProblem(),
         ...(space !== null && { disk: diskStatusOf(space, this.#parts) }),
-        peers: directory.known
-          .peers()
-          .map((peer) => peerStatus(peer, this.#parts, health.problemAt(peer.address))),
-        problem: this.#parts.conditions.firstOf(CHECKS.status)?.text ?? null,
+        peers: directory.known.peers().map(({ id, address }) => this.#peerStatus(id, address)),
+        problem: conditions.firstOf(CHECKS.status)?.text ?? null,
       },
     };
   }
 
+  #peerStatus(id: NodeId | null, address: string): PeerStatus {
+    const { durable, watch } = this.#parts;
+    const progress = durable.view.peers.find((peer) => peer.id === id);
+    const problem = watch.problemAt(address);
+    return {
+      id,
+      address,
+      matchIndex: progress?.matchIndex ?? null,
+      lag: durable.knownLagOf(progress),
+      contactMs: progress?.contactMs ?? null,
+      ...(problem !== null && { problem }),
+    };
+  }
+
   *#linesOf(entries: Iterable<LogEntry>, summarize: Summarize | undefined): Generator<LogLine, void> {
-    const { reporter } = this.#parts;
+    const { reporter, turns } = this.#parts;
     try {
       for (const entry of entries) {
         const { term, data } = entry;
         yield { term, cmd: summarize?.(data.schema, data.bytes) ?? reporter.describe(entry) };
       }
     } catch (error) {
-      if (!hasCode(error, "log-changed")) this.#parts.turns.fail(error);
+      if (!hasCode(error, "log-changed")) turns.fail(error);
       throw error;
     }
   }
 
   observe(seen: SeenEvents): Omit<Observation, "isCutOff"> {
-    const { id, clock, raft, incarnations, log, reporter } = this.#parts;
-    const { view } = this.#parts.durable;
+    const { clock, durable, id, incarnations, log, raft, reporter, services } = this.#parts;
     const contactAt = raft.contactAt();
     // Observers recognize a restart, after which events are numbered from 1 again, by a new `run`. A hibernating node keeps
     // its incarnation id across restarts, so append its boot number.
@@ -137,13 +146,13 @@ export class StatusReader {
       run,
       time: clock.wallTime(),
       heardMs: contactAt === null ? null : Math.max(0, Math.round(clock.now() - contactAt)),
-      electionTimeoutMs: this.#parts.raft.maxElectionTimeoutMs(),
+      electionTimeoutMs: raft.maxElectionTimeoutMs(),
       votes: reporter.recent.voters,
-      learners: view.configuration?.learners?.map((learner) => learner.id) ?? [],
+      learners: durable.view.configuration?.learners?.map((learner) => learner.id) ?? [],
       syncMs: reporter.syncTimes.summary(),
       elections: reporter.counters.elections,
       starts: log.boot,
-      waiting: this.#parts.services.waiting,
+      waiting: services.waiting,
       events: reporter.recent
         .after(seen.run === run ? seen.number : 0, clock)
         .map((event) => ({ ...event, text: logText(id, event) })),
@@ -151,39 +160,34 @@ export class StatusReader {
   }
 
   health(): Health {
-    const health = this.#ownHealth();
-    const { applier, slowDisk, cpuWatch } = this.#parts;
+    const { conditions, cpuWatch, diskQuota, durable, raft, slowDisk } = this.#parts;
+    // A node that has quiesced for lack of a leader is judged like an active one.
+    const isIdle = durable.view.quiet && !raft.hasGivenUp;
+    const fault = conditions.firstOf(CHECKS.health)?.text ?? (isIdle ? null : this.#awakeFault());
     const shortages = [slowDisk.problem, cpuWatch.problem];
-    if (!health.healthy)
-      return { ...health, reason: [health.reason, ...shortages].filter(Boolean).join("; ") };
-    const warnings = [health.warning, applier.warning, ...shortages, this.#peerWarning()].filter(Boolean);
-    return warnings.length === 0 ? health : { ...health, warning: warnings.join("; ") };
+    if (fault !== null) return { healthy: false, reason: joinTexts([fault, ...shortages]) };
+
+    const { applier, logClock, watch } = this.#parts;
+    const linkWarning = isIdle ? null : (watch.writeProblem() ?? watch.callProblem());
+    const peerWarning = watch.absentMembers() ?? conditions.firstOf(CHECKS.healthWarning)?.text ?? null;
+    const warning = joinTexts([linkWarning ?? logClock.warning, applier.warning, ...shortages, peerWarning]);
+    return {
+      healthy: true,
+      ...(isIdle && { quiet: true }),
+      ...(diskQuota.isFull && { diskFull: true }),
+      ...(warning !== "" && { warning }),
+    };
   }
 
-  #peerWarning(): string | undefined {
-    return this.#parts.watch.absentMembers() ?? this.#parts.conditions.firstOf(CHECKS.healthWarning)?.text;
-  }
-
-  #ownHealth(): Health {
-    const { raft, diskQuota } = this.#parts;
-    const { view } = this.#parts.durable;
+  /** The first condition of `awakeHealth` that holds, with its cause. */
+  #awakeFault(): string | null {
     const { conditions } = this.#parts;
-    const fault = conditions.firstOf(CHECKS.health);
-    if (fault !== null) return { healthy: false, reason: fault.text };
-    const disk = diskQuota.isFull ? ({ diskFull: true } as const) : {};
-    const { warning: clockWarning } = this.#parts.logClock;
-    if (view.quiet && !raft.hasGivenUp)
-      return { healthy: true, quiet: true, ...disk, ...(clockWarning !== null && { warning: clockWarning }) };
     const symptom = conditions.firstOf(CHECKS.awakeHealth);
-    if (symptom !== null) {
-      // Add no cause to `commits-stalled`, because its text already includes the cause.
-      const cause = symptom.name === "commits-stalled" ? null : conditions.firstOf(CHECKS.healthCause);
-      const because = cause === null || cause.name === symptom.name ? "" : ` (${cause.text})`;
-      return { healthy: false, reason: symptom.text + because };
-    }
-    const { commits } = this.#parts.watch;
-    const warning = commits.writeProblem() ?? commits.callProblem() ?? clockWarning;
-    return { healthy: true, ...disk, ...(warning !== null && { warning }) };
+    if (symptom === null) return null;
+    // Add no cause to `commits-stalled`, because its text already includes the cause.
+    const cause = symptom.name === "commits-stalled" ? null : conditions.firstOf(CHECKS.healthCause);
+    const because = cause === null || cause.name === symptom.name ? "" : ` (${cause.text})`;
+    return symptom.text + because;
   }
 
   /** See `NodeApi.leaderContactMs`. */
@@ -200,10 +204,8 @@ export class StatusReader {
 
   /** Returns the leader's URL and the URLs of all members. */
   addresses(): { readonly leader: string | null; readonly peers: readonly string[] } {
-    const { id } = this.#parts;
-    const { view } = this.#parts.durable;
-    const { directory } = this.#parts;
-    const { leader } = view;
+    const { directory, durable, id } = this.#parts;
+    const { leader } = durable.view;
     const self = directory.advertisedAddress;
     return {
       leader: leader === id ? self : leader && directory.known.addressOf(leader),
@@ -216,18 +218,6 @@ export class StatusReader {
   }
 }
 
-function peerStatus(
-  peer: { readonly id: NodeId | null; readonly address: string },
-  parts: StatusParts,
-  problem: string | null,
-): PeerStatus {
-  const known = parts.durable.view.peers.find(({ id }) => id === peer.id);
-  return {
-    id: peer.id,
-    address: peer.address,
-    matchIndex: known?.matchIndex ?? null,
-    lag: parts.durable.knownLagOf(known),
-    contactMs: known?.contactMs ?? null,
-    ...(problem !== null && { problem }),
-  };
+function joinTexts(texts: readonly (string | null)[]): string {
+  return texts.filter(Boolean).join("; ");
 }

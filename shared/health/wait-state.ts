@@ -20,9 +20,12 @@ const MISSED_HEARTBEATS = 3;
 
 /** See `WaitState`. `hasRequests`: a command, read or renewal waits for its answer. */
 export function waitStateOf(parts: WaitParts, hasRequests: boolean): WaitState {
-  const { clock } = parts;
-  const { applyMs } = parts.load;
-  return { waitsFor: waitsFor(parts, hasRequests), applyMs, diskWaitMs: clock.diskWaitMs?.() ?? 0 };
+  const { clock, load } = parts;
+  return {
+    waitsFor: waitsFor(parts, hasRequests),
+    applyMs: load.applyMs,
+    diskWaitMs: clock.diskWaitMs?.() ?? 0,
+  };
 }
 
 function waitsFor(

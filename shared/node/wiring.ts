@@ -76,7 +76,7 @@ export class Rooms {
     const peerFacts: PeerFacts = {
       canReach: (id) => watch.canReach(id),
       hasFailures: (id) => watch.hasFailures(id),
-      majorityHasSpace: () => clusterSpace.majorityHasSpace(),
+      majorityHasSpace: clusterSpace.majorityHasSpace,
     };
     const asking = { ...known, availability: conditions, outbox: rpc, peerFacts };
     this.memberRequests = services.attach(new MemberRequests(asking));

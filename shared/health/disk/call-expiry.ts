@@ -43,13 +43,12 @@ export class CallExpiry {
    * is full.
    */
   poll(now: number): void {
-    const { applier, clusterSpace, core, directory, diskQuota, raft } = this.#parts;
-    const { entryTime } = this.#parts.logClock;
+    const { applier, clusterSpace, core, directory, diskQuota, logClock, raft } = this.#parts;
     if (now < this.#pollAt || raft.role !== "Leader") return;
     this.#pollAt = now + POLL_EVERY_MS;
     if (!diskQuota.isFull && clusterSpace.majorityHasSpace()) return;
     const { calls } = applier.dedup;
-    const expired = calls.size - calls.countBeyond(entryTime);
+    const expired = calls.size - calls.countBeyond(logClock.entryTime);
     if (expired > 0 && expired !== this.#expired) {
       this.#appendAt = now;
       this.#pauseMs = POLL_EVERY_MS;

@@ -23,28 +23,30 @@ export class ClusterSpace {
 
   /** Whether this node or any peer has reported a full disk. */
   get isAnyFull(): boolean {
-    return this.#parts.diskQuota.isFull || this.#parts.directory.known.reports.isAnyFull;
+    const { directory, diskQuota } = this.#parts;
+    return diskQuota.isFull || directory.known.reports.isAnyFull;
   }
 
   /** An unreachable member counts as having no space, because writes then depend on the reachable members. */
-  majorityHasSpace(): boolean {
+  readonly majorityHasSpace = (): boolean => {
     const { directory, diskQuota, raft } = this.#parts;
     const { known } = directory;
     const isVoterFull =
       known.reports.isAnyFull && known.memberIds().some((id) => known.reports.get(id)?.diskFull);
     if (!(isVoterFull || diskQuota.isFull) || raft.configuration === null) return true;
     return quorumValue(withoutOpenSlots(raft.configuration), (id) => (this.#hasSpace(id) ? 1 : 0), 0) > 0;
-  }
+  };
 
   /** Another member with disk space that could lead; undefined if no majority has space. */
   memberWithSpace(): NodeId | undefined {
     if (!this.majorityHasSpace()) return undefined;
-    return this.#parts.directory.known.memberIds().find((id) => id !== this.#parts.id && this.#hasSpace(id));
+    const { directory, id: self } = this.#parts;
+    return directory.known.memberIds().find((id) => id !== self && this.#hasSpace(id));
   }
 
   #hasSpace(id: NodeId): boolean {
-    const { directory, diskQuota, watch } = this.#parts;
-    if (id === this.#parts.id) return !diskQuota.isFull;
+    const { directory, diskQuota, id: self, watch } = this.#parts;
+    if (id === self) return !diskQuota.isFull;
     return !directory.known.reports.get(id)?.diskFull && watch.canReach(id);
   }
 }

@@ -32,19 +32,28 @@ export class DiskWatch implements Service {
   }
 
   #review(now: number): void {
-    const { clusterSpace, core, directory, diskQuota, raft, reporter, rollbackDetector } = this.#parts;
+    const { clusterSpace, directory, diskQuota, raft, rollbackDetector } = this.#parts;
     // Forget which followers are full, because a quiesced follower does not report that it has space again. Each follower
     // reports its state when it wakes.
     if (raft.quiet) directory.known.reports.forgetFullDisks();
-    const { space, isFull } = diskQuota;
-    if (space !== null && isFull !== this.#wasFull) {
-      this.#wasFull = isFull;
-      reporter.report({ type: "disk", isFull, used: space.used, quota: space.quota, free: space.free });
-      this.#transferAt = isFull ? now + FIRST_TRANSFER_MS : Number.POSITIVE_INFINITY;
-    }
-    if (space?.isDeleted === true) rollbackDetector.recordDeletion();
+    if (diskQuota.isFull !== this.#wasFull) this.#noticeChange(now);
+    if (diskQuota.space?.isDeleted === true) rollbackDetector.recordDeletion();
     if (clusterSpace.isAnyFull) this.#callExpiry.poll(now);
-    if (now < this.#transferAt || raft.role !== "Leader") return;
+    if (now >= this.#transferAt && raft.role === "Leader") this.#transfer(now);
+  }
+
+  /** The disk has become full, or has space again. */
+  #noticeChange(now: number): void {
+    const { diskQuota, reporter } = this.#parts;
+    const { space, isFull } = diskQuota;
+    if (space === null) return;
+    this.#wasFull = isFull;
+    reporter.report({ type: "disk", isFull, used: space.used, quota: space.quota, free: space.free });
+    this.#transferAt = isFull ? now + FIRST_TRANSFER_MS : Number.POSITIVE_INFINITY;
+  }
+
+  #transfer(now: number): void {
+    const { clusterSpace, core } = this.#parts;
     this.#transferAt = now + NEXT_TRANSFER_MS;
     const to = clusterSpace.memberWithSpace();
     if (to !== undefined) core.transferLeadership({ to }, now);

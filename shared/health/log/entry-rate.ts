@@ -21,10 +21,7 @@ export class EntryRate {
   /** The current counting period; null while entries are shown individually. */
   #counting: { since: number; counts: Record<EntryStep, number> } | null = null;
 
-  /**
-   * Returns true if this entry gets its own log line, and otherwise counts it. Call `summary` first, because it ends an
-   * expired counting period.
-   */
+  /** Returns true if this entry gets its own log line, and otherwise counts it. Take a summary that is due first. */
   admit(step: EntryStep, now: number): boolean {
     if (this.#counting === null) {
       const shown = this.#shown[step];
@@ -40,8 +37,8 @@ export class EntryRate {
   }
 
   /**
-   * Counts several entries at once. Returns false, without counting, while entries are logged individually. Call `summary`
-   * first, because it ends an expired counting period.
+   * Counts several entries at once. Returns false, without counting, while entries are logged individually. Take a summary
+   * that is due first.
    */
   count(step: EntryStep, count: number): boolean {
     if (this.#counting === null) return false;
@@ -49,12 +46,16 @@ export class EntryRate {
     return true;
   }
 
-  /** Returns the counts once a second, or at once with `force`. Returns null if no summary is due. */
-  summary(now: number, force = false): EntryCounts | null {
+  /** Whether the counting period has lasted a second. */
+  isSummaryDue(now: number): boolean {
+    return this.#counting !== null && now - this.#counting.since >= SECOND_MS;
+  }
+
+  /** Ends the counting period. Returns its counts, or null if nothing was counted. */
+  takeSummary(now: number): EntryCounts | null {
     if (this.#counting === null) return null;
     const { since, counts } = this.#counting;
     const elapsedMs = now - since;
-    if (elapsedMs < SECOND_MS && !force) return null;
     const most = Math.max(...Object.values(counts));
     if (most > READABLE_ENTRIES_PER_SECOND) {
       this.#counting = { since: now, counts: zero() };

@@ -26,14 +26,17 @@ export class LateWakes {
     return false;
   }
 
-  /** Returns and resets the count of late wake-ups, a minute after the last log line or with `force`. Otherwise returns null. */
-  summary(now: number, force: boolean): LateWakeSummary | null {
-    const elapsedMs = now - this.#loggedAt;
-    if (this.#count === 0 || (elapsedMs < SUMMARY_EVERY_MS && !force)) return null;
+  isSummaryDue(now: number): boolean {
+    return this.#count > 0 && now - this.#loggedAt >= SUMMARY_EVERY_MS;
+  }
+
+  /** Returns and resets the count of late wake-ups. Returns null if there were none. */
+  takeSummary(now: number): LateWakeSummary | null {
+    if (this.#count === 0) return null;
     const summary = {
       count: this.#count,
       maxLateMs: Math.round(this.#maxLateMs),
-      elapsedMs: Math.round(elapsedMs),
+      elapsedMs: Math.round(now - this.#loggedAt),
     };
     this.#loggedAt = now;
     this.#count = 0;

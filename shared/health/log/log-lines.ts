@@ -57,7 +57,10 @@ export class LogLines {
     this.poll(now);
     if (this.#omitsCommands && "ordinal" in trace) return;
     if ("ordinal" in trace) this.#note(STEPS[trace.type], trace.ordinal, "leader" in trace && trace.leader);
-    if (trace.type === "stopped") this.poll(now, true);
+    if (trace.type === "stopped") {
+      this.#sumUpEntries(now);
+      this.#sumUpLateWakes(now);
+    }
     const { id, verbose, omitsValues } = this.#options;
     if (!verbose && !this.#admit(event)) return;
     const shown = omitsValues && !verbose && trace instanceof EntryEvent ? trace.withoutValues() : trace;
@@ -86,23 +89,27 @@ export class LogLines {
   /** An `EntryCounter`: counts commands when there are too many to show. */
   count(step: EntryStep, count: number, commandIndex: number, leader: boolean, now: number): boolean {
     if (this.#omitsCommands) return true;
-    this.#sumUpEntries(now, false);
+    if (this.#rate.isSummaryDue(now)) this.#sumUpEntries(now);
     if (!this.#rate.count(step, count)) return false;
     this.#note(step, commandIndex, leader);
     return true;
   }
 
-  /** Writes the summaries of entries and late wake-ups if they are due or `force` is set. Call it periodically. */
-  poll(now: number, force = false): void {
-    this.#sumUpEntries(now, force);
-    const late = this.#lateWakes.summary(now, force);
+  /** Writes the summaries of entries and late wake-ups if they are due. Call it periodically. */
+  poll(now: number): void {
+    if (this.#rate.isSummaryDue(now)) this.#sumUpEntries(now);
+    if (this.#lateWakes.isSummaryDue(now)) this.#sumUpLateWakes(now);
+  }
+
+  #sumUpLateWakes(now: number): void {
+    const late = this.#lateWakes.takeSummary(now);
     if (late === null) return;
     const text = `Timers were late ${plural(late.count, "more time")} in ${Math.round(late.elapsedMs / 1000)} s, by up to ${late.maxLateMs} ms`;
     this.#write(`[Node ${this.#options.id}] ${text}`, () => ({ event: "late-wakes", ...late }));
   }
 
-  #sumUpEntries(now: number, force: boolean): void {
-    const counts = this.#rate.summary(now, force);
+  #sumUpEntries(now: number): void {
+    const counts = this.#rate.takeSummary(now);
     if (counts === null) return;
     this.#write(this.#summaryText(counts), () => ({
       event: "entries",

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
+import { CHECKS } from "../../../shared/health/conditions.ts";
 import { Rooms } from "../../../shared/node/wiring.ts";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import type { World } from "../../support/virtual/world.ts";
@@ -58,10 +59,10 @@ async function leaderWith(active: ReadonlySet<Name>): Promise<{ world: World; lo
   define(peers.divergence, "problem", text("diverged"));
   define(peers.directory.discovery, "outside", coded("not-a-member", "not-a-member"));
   peers.directory.problems.describe = text("discovery");
-  watch.leaderReach.problem = text("leader-unreachable");
-  watch.commits.writeProblem = text("commits-stalled");
-  watch.commits.callProblem = text("rpcs-refused");
-  watch.majority.cause = text("no-majority");
+  watch.leaderProblem = text("leader-unreachable");
+  watch.writeProblem = text("commits-stalled");
+  watch.callProblem = text("rpcs-refused");
+  watch.majorityProblem = text("no-majority");
   context.raft.contactAt = () =>
     active.has("no-leader") ? null : context.clock.now() - (active.has("contact-lost") ? 60_000 : 0);
   return { world, loop };
@@ -177,6 +178,20 @@ test.each<[string, (loop: Rooms, world: World) => unknown, string[]]>([
       );
     }
     expect(reported).toEqual(expected);
+  },
+);
+
+test.each(["request", "pending"] as const)(
+  "each condition of the row `%s` blocks by itself, and no other does",
+  async (kind) => {
+    const active = new Set<Name>();
+    const { loop } = await leaderWith(active);
+    const row: readonly string[] = CHECKS[kind];
+    for (const name of NAMES) {
+      active.add(name);
+      expect(loop.conditions.blockerOf(kind)?.name).toBe(row.includes(name) ? name : undefined);
+      active.clear();
+    }
   },
 );
 
