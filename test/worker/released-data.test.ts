@@ -87,7 +87,7 @@ function open(
 }
 
 function askerOf(running: Awaited<ReturnType<typeof open>>): (path: string) => Promise<unknown> {
-  return async (path) => await (await running.handle(new Request(`http://edge.example${path}`), "")).json();
+  return async (path) => await (await running.handle(new Request(`http://edge.example${path}`))).json();
 }
 
 for (const format of FORMATS) {

@@ -5,14 +5,11 @@ import { LEADERLESS_HEADER } from "../http/headers.ts";
 
 const POLL_MS = 10;
 
-/** The node's operations that need a leader. */
-export type LeaderOperations = Pick<RaftNode, "execute" | "read" | "renew" | "backup" | "members">;
-
 /**
  * Limits how long one request waits at a node that knows no leader, so that the Worker has time to look for another node
  * (front/leader-search.ts). The request waits outside the node, so a refusal proves that nothing was executed.
  */
-export class LeaderWait implements LeaderOperations {
+export class LeaderWait {
   readonly #node: RaftNode;
   readonly #waitMs: number;
   /** All operations of the request share one wait, so none is refused after another has run. */
@@ -25,19 +22,29 @@ export class LeaderWait implements LeaderOperations {
     this.#waitMs = waitMs;
   }
 
-  execute: NodeApi["execute"] = async (schema, bytes, options) =>
-    await this.#node.execute(schema, bytes, await this.#afterWait(options));
-
-  read: NodeApi["read"] = async (options) => await this.#node.read(await this.#afterWait(options));
-
-  renew: RaftNode["renew"] = async (timer, options) =>
-    await this.#node.renew(timer, await this.#afterWait(options));
-
-  backup: RaftNode["backup"] = async (options) =>
-    await this.#node.backup(options.stale ? options : await this.#afterWait(options));
-
-  members: RaftNode["members"] = async (remove, timeoutMs) =>
-    await this.#node.members(remove, (await this.#afterWait({ timeoutMs, forward: true })).timeoutMs);
+  /** Returns the node for this request's routes. It has all of the node's members, and those that need a leader wait first. */
+  waitingNode(): NodeApi {
+    const node = this.#node;
+    const overrides: Partial<NodeApi> = {
+      execute: async (schema, bytes, options) =>
+        await node.execute(schema, bytes, await this.#afterWait(options)),
+      read: async (options) => await node.read(await this.#afterWait(options)),
+      renew: async (timer, options) => await node.renew(timer, await this.#afterWait(options)),
+      backup: async (options) => await node.backup(options.stale ? options : await this.#afterWait(options)),
+      members: async (change, timeoutMs) =>
+        await node.members(change, (await this.#afterWait({ timeoutMs, forward: true })).timeoutMs),
+      // Turns off the lock routes' pairs of commands, in case this node is elected meanwhile. A lock's transaction is not
+      // forwarded, so it would skip the wait and overtake the creation of its session.
+      isCaughtUpLeader: false,
+    };
+    return new Proxy<NodeApi>(node, {
+      get(_, name: keyof NodeApi): unknown {
+        const member = overrides[name] ?? node[name];
+        // The node's methods use private fields, which a proxy lacks.
+        return typeof member === "function" ? member.bind(node) : member;
+      },
+    });
+  }
 
   /** Marks the response if the request was refused. */
   mark(response: Response): Response {

@@ -1,5 +1,6 @@
 import { checkedCallOf } from "../call.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
+import { shown } from "../host-view.ts";
 import { checkBodiless, checkWrite, PATH_ONLY, TRANSFER } from "../kv/known-names.ts";
 import { badParameter, requestOptions } from "../parameters.ts";
 import { jsonReply } from "../reply.ts";
@@ -31,7 +32,11 @@ export function transferRoute({ node, host, audit }: RouteContext): RouteHandler
   };
 }
 
-async function answer({ node, host, audit }: RouteContext, request: RoutedRequest, remove: string | null) {
+async function answer(
+  { node, host, view, audit }: RouteContext,
+  request: RoutedRequest,
+  remove: string | null,
+): Promise<Response> {
   if (remove !== null) {
     checkWrite(request, PATH_ONLY);
     await checkBodiless(host, request, PATH_ONLY);
@@ -39,5 +44,5 @@ async function answer({ node, host, audit }: RouteContext, request: RoutedReques
   }
   const members = node.members(remove, requestOptions(request).timeoutMs);
   if (remove !== null) audit?.(request, { op: "remove-member", member: remove }, members);
-  return jsonReply(host, await members);
+  return jsonReply(host, shown(view, request, await members));
 }

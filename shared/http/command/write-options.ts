@@ -15,10 +15,10 @@ export interface WriteOptions extends RequestOptions {
  * an earlier one. But the earlier request has arrived completely, so it is ahead if the later one waits for the next task.
  */
 export function writeOptions(context: RouteContext, request: RoutedRequest): WriteOptions {
-  const { node, host } = context;
+  const { host } = context;
   const options = requestOptions(request);
   // The commands of other state machines all keep their order.
-  if (!("store" in context) || node.queueWrite === undefined) return options;
+  if (!("store" in context)) return options;
   const connection = host.connectionOf?.(request);
   const { timing } = request;
   if (connection === undefined) return { ...options, mayWait: true, timing };

@@ -78,7 +78,7 @@ export async function createAndAcquire(
 
   const steps = await checkedSteps(context, request, parseOperations(Txn));
   // Only the leader's state is recent enough to show every waiter that came before this request.
-  const hasNoWaiters = node.isCaughtUpLeader === true && isSurelyEmpty(store, Queue);
+  const hasNoWaiters = node.isCaughtUpLeader && isSurelyEmpty(store, Queue);
   const create = encodeSessionCommand({ type: "create", session: { id: Session, ...terms } });
   const lock = hasNoWaiters ? encodeTransaction(steps) : null;
   // A client cancels this request by destroying the session under the same idempotency key, which must count as a retry.
@@ -106,12 +106,11 @@ export async function createAndAcquire(
 }
 
 /**
- * A restricted token could claim the id of another token's former session. A group's member has given the request its own call
- * id. A Durable Object does not report its cluster version, and a cluster has no idempotency keys until its leader has raised
- * the cluster version.
+ * A restricted token could claim the id of another token's former session. A group's Worker gives each write an idempotency
+ * key, which can cover only one command. A cluster has no idempotency keys until its leader has raised the cluster version.
  */
 function mayNameSession({ node }: HttpContext, { request, options }: SessionCreation): boolean {
-  const hasCalls = (node.level ?? 0) >= CLUSTER_VERSION_WITH_GROUPS;
+  const hasCalls = node.level >= CLUSTER_VERSION_WITH_GROUPS;
   return hasCalls && request.access.permissions.hasAll && options.call === undefined;
 }
 

@@ -2,6 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import { warnsOfUnknownOutcome } from "../../protocol/released-texts.ts";
 import { printable } from "../../text/printable.ts";
 import type { RouteContext, RouteHandler } from "../context.ts";
+import { shownError } from "../host-view.ts";
 import { headersOf } from "../reply.ts";
 import { withRetryStatus } from "./retry-status.ts";
 
@@ -16,14 +17,14 @@ const CONSUL_WORDS: Readonly<Record<string, string>> = {
  * Answers a route's errors in text, as Consul does: its clients know an error by its status and first words. `code` and
  * `outcome` are in the headers `raft-code` and `raft-outcome`.
  */
-export function withTextErrors({ node, host }: RouteContext, route: RouteHandler): RouteHandler {
+export function withTextErrors({ node, host, view }: RouteContext, route: RouteHandler): RouteHandler {
   return async (request) => {
     try {
       return await route(request);
     } catch (error) {
       if (!(error instanceof RaftLiteError) || error.code === "internal") throw error;
       node.countRefusal(error.code);
-      const { code, message, status, details } = withRetryStatus(request, error);
+      const { code, message, status, details } = withRetryStatus(request, shownError(view, request, error));
       const headers = {
         ...headersOf(error),
         "content-type": "text/plain; charset=utf-8",

@@ -56,8 +56,8 @@ export class LongPolls {
       return () => {
         this.#waiting.delete(poll);
         this.#due.delete(poll);
-        // Unsubscribe from the state machine when the last poll ends. A Durable Object creates a `LongPolls` for each host
-        // name under which it is reached, and a remaining listener would keep each of them from being garbage collected.
+        // Unsubscribe from the state machine when the last poll ends. A Durable Object creates a `LongPolls` for each
+        // request that waits for a leader, and a remaining listener would keep each of them from being garbage collected.
         if (this.#waiting.size === 0) listeners.delete(this.#recordChange);
       };
     };

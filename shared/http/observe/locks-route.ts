@@ -1,6 +1,7 @@
 import { isLockKey, lockNameOf } from "../../protocol/own-keys.ts";
 import type { Access } from "../access/access.ts";
 import type { HttpContext, RouteHandler } from "../context.ts";
+import { shown } from "../host-view.ts";
 import { jsonArrayBody } from "../json-array.ts";
 import { requestOptions } from "../parameters.ts";
 import { freshReply, jsonText } from "../reply.ts";
@@ -37,11 +38,11 @@ export interface LocksReply {
 
 /** GET /v1/locks: all locks that the caller may read. A long list is streamed, and is not a consistent snapshot. */
 export function locksRoute(context: HttpContext): RouteHandler {
-  const { node, store, host, pacer } = context;
+  const { node, store, host, view, pacer } = context;
   return async (request) => {
     await node.read(requestOptions(request));
     const { state, raft } = node.status(0);
-    const leaderAddress = state === "Leader" ? null : raft.leaderAddress;
+    const leaderAddress = state === "Leader" ? null : shown(view, request, raft.leaderAddress);
     await pacer.turn();
     const heldMs = withheldMs(node);
     const withheld = heldMs === null ? "" : `"withheldMs":${heldMs},`;

@@ -8,12 +8,12 @@ import type { ChaosAction } from "../../protocol/chaos.ts";
 export interface HostFacts {
   /** The faults that users may inject on this node. */
   readonly chaos?: readonly ChaosAction[];
-  /** The path under which the routing Cloudflare Worker serves all nodes, each under its id. */
-  readonly workerPath?: string;
 }
 
 /** The response to GET /v1/observe. */
 export interface ObserveReply extends NodeStatus, HostFacts {
+  /** The path under which the routing Cloudflare Worker serves all nodes, each under its id. */
+  readonly workerPath?: string;
   readonly observed?: Observation;
   /** Works like an ETag for `log`. A caller that sends the mark back gets an empty `log` while the log is unchanged. */
   readonly logMark?: string;

@@ -3,6 +3,7 @@ import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
 import type { HttpServer } from "../../../ec2-node/http/server.ts";
 import { listen } from "../../../ec2-node/http/server.ts";
 import { createHandler } from "../../../shared/http/handler.ts";
+import { overloadedError } from "../../../shared/replica/refusals.ts";
 import { RawClient } from "../../ec2-node/http/raw-client.ts";
 import type { Face } from "./support.ts";
 import { EMPTY_STORE, FACES, fakeNode } from "./support.ts";
@@ -15,6 +16,16 @@ function paddedCommand(size: number): Uint8Array<ArrayBuffer> {
   const [head, tail] = ['{"cmd":"SET x=5"', "}"];
   return Uint8Array.from(Buffer.from(head + " ".repeat(size - head.length - tail.length) + tail));
 }
+
+test("a full node reads the large retry of an applied call whose key a group's member has attached", async () => {
+  const call = { id: "applied", until: Date.now() + 60_000 };
+  const node = fakeNode({ refusalOfBytes: (_bytes, given) => (given === call ? null : overloadedError(1)) });
+  const handler = createHandler(node, EMPTY_STORE);
+  const init = { method: "POST", body: paddedCommand(200_000), headers: { "content-length": "200000" } };
+  const statusWith = async (more: object): Promise<number> =>
+    (await handler(Object.assign(new Request("http://node.test/command", init), more))).status;
+  expect([await statusWith({}), await statusWith({ call })]).toEqual([429, 200]);
+});
 
 /** Wraps `bytes` in a stream, so that they are sent in chunks without Content-Length. */
 function inChunks(bytes: Uint8Array<ArrayBuffer>): ReadableStream<Uint8Array> {

@@ -29,7 +29,12 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     expect(reply.text).toBe('{"ok":true,"index":0,"term":3,"leader":"A","result":"OK"}');
     expect(reply.headers.get("content-type")).toBe("application/json");
     expect(node.asked).toEqual([
-      { what: "execute", schema: 1, cmd: "SET x=5", options: { timeoutMs: 5000, forward: true } },
+      {
+        what: "execute",
+        schema: 1,
+        cmd: "SET x=5",
+        options: { timeoutMs: 5000, forward: true, mayWait: true },
+      },
     ]);
   });
 
@@ -182,7 +187,9 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
       const reply = await post('{"cmd":"get k"}', { node, store, path: "/command?timeout=2s" });
       expect(reply.text).toBe('{"ok":true,"index":4,"term":3,"leader":"A","result":"v \u00e4 = \u{1f600}"}');
       const keys = [{ key: "k", isPrefix: false }];
-      expect(node.asked).toEqual([{ what: "read", options: { timeoutMs: 2000, forward: true, keys } }]);
+      expect(node.asked).toEqual([
+        { what: "read", options: { timeoutMs: 2000, forward: true, mayWait: true, keys } },
+      ]);
     });
 
     test("a GET command reads the value only after the read is confirmed", async () => {
