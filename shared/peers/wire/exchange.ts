@@ -69,7 +69,7 @@ export interface Introduction extends Histories {
    * entry that added the sender to the cluster is committed.
    */
   readonly generation?: number;
-  /** The sender has no disk space for new values. The leader rejects such writes unless a majority has space (peers.ts). */
+  /** The sender has no disk space for new values. The leader rejects such writes unless a majority has space (cluster-space.ts). */
   readonly diskFull?: true;
   /** The sender asks to join the receiver's cluster. */
   readonly joins?: JoinOptions;
@@ -81,7 +81,7 @@ export interface Introduction extends Histories {
   readonly noPlace?: true;
 }
 
-/** Diagnostics that a leader sends to a follower (commit-watch.ts). */
+/** Diagnostics that a leader sends to a follower (health/peers/diagnosis.ts). */
 export interface LeaderNotes {
   /** Why writes cannot commit. */
   readonly writeProblem?: string;
@@ -115,7 +115,7 @@ export interface ExchangeRequest extends Introduction, LeaderNotes {
   /** Between Durable Objects: how deep this RPC is nested. */
   readonly depth?: number;
   readonly part?: RpcPart;
-  /** Enlarges a probe (forward-watch.ts). Every release ignores it. */
+  /** Enlarges a probe (health/peers/leader-probes.ts). Every release ignores it. */
   readonly padding?: string;
   readonly messages: readonly NodeMessage[];
 }
