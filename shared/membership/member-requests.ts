@@ -1,35 +1,27 @@
 import type { ErrorCode } from "../error-codes.ts";
 import { RaftLiteError } from "../errors.ts";
 import { nodeIdProblem } from "../protocol/ids.ts";
-import { findNode, nodesOf } from "../raft/configuration.ts";
-import { findMember } from "../raft/quorum.ts";
 import type { ChangeRefusal, NodeId } from "../raft/types.ts";
-import type { CoreRequests, RaftReader } from "../replica/core.ts";
-import type { DurableView } from "../replica/durable-view.ts";
 import type { MemberStatus, MembersRequest } from "../replica/messages.ts";
 import type { Availability, Outbox } from "../replica/neighbors.ts";
 import type { Clock } from "../replica/ports.ts";
 import { noLeaderError } from "../replica/refusals.ts";
 import type { EventHandlers, Service } from "../replica/services.ts";
-import type { Turns } from "../replica/turns.ts";
 import type { PeerRecords } from "../storage/peer-records.ts";
-import type { PeerDirectory } from "./discovery/peer-directory.ts";
+import type { AnswerParts, MembersAnswer, MembersQuestion } from "./member-answers.ts";
+import { MemberAnswers, PENDING } from "./member-answers.ts";
 import type { TransferRefusal } from "./requested-transfer.ts";
-import { RequestedTransfer } from "./requested-transfer.ts";
 
-interface MembersParts {
+interface MembersParts extends AnswerParts {
   readonly availability: Availability;
   readonly clock: Clock;
-  readonly core: CoreRequests;
-  readonly directory: PeerDirectory;
-  readonly durable: DurableView;
-  readonly id: NodeId;
   readonly outbox: Outbox;
   readonly peerRecords: PeerRecords;
-  readonly raft: RaftReader;
   readonly rpcBase: number;
-  readonly turns: Turns;
 }
+
+/** The id of a member to remove, or a transfer of leadership: to a voter, or with null to the one that the leader picks. */
+export type MemberChange = NodeId | { readonly transferTo: NodeId | null };
 
 /**
  * How often a membership request is resent to the leader. Retries are needed because the leader may have changed, or may be
@@ -40,7 +32,15 @@ const ASK_EVERY_MS = 200;
 const UNREACHABLE_AFTER_MS = 2000;
 const RPCS_PER_START = 2 ** 24;
 
+interface Removal {
+  readonly type: "remove";
+  readonly id: NodeId;
+  /** The member's store id, from the leader's first response. */
+  storeId?: string;
+}
+
 interface Transfer {
+  readonly type: "transfer";
   readonly to: NodeId | null;
   /** The first leader that was asked. */
   from?: NodeId;
@@ -50,26 +50,14 @@ interface Transfer {
   refusableAt: number;
 }
 
-type Question = Pick<MembersRequest, "remove" | "storeId" | "transferTerm" | "transferTo">;
+type Goal = { readonly type: "list" } | Removal | Transfer;
 
 interface MemberRequest {
-  /** The member to remove. null: the request is only for the list. */
-  readonly remove: NodeId | null;
-  /** The store id of the member to remove, from the leader's first response. */
-  storeId?: string;
-  readonly transfer: Transfer | null;
+  readonly goal: Goal;
   readonly deadline: number;
   readonly resolve: (members: readonly MemberStatus[]) => void;
   readonly reject: (error: RaftLiteError) => void;
   askAt: number;
-}
-
-/** The leader's response: the members if the request is complete, otherwise the problem. */
-interface MembersAnswer {
-  readonly members?: readonly MemberStatus[];
-  /** The store id that the sender must include when it repeats the request. */
-  readonly storeId?: string;
-  readonly problem: string | null;
 }
 
 /**
@@ -91,12 +79,12 @@ export class MemberRequests implements Service {
   };
   readonly #parts: MembersParts;
   readonly #waiting = new Map<number, MemberRequest>();
-  readonly #requestedTransfer: RequestedTransfer;
+  readonly #answers: MemberAnswers;
   #last: number;
 
   constructor(parts: MembersParts) {
     this.#parts = parts;
-    this.#requestedTransfer = new RequestedTransfer(parts);
+    this.#answers = new MemberAnswers(parts);
     // Start the request ids in a new range at each start of the node, so that a late response from before a restart matches
     // no new request.
     this.#last = parts.rpcBase * RPCS_PER_START;
@@ -104,20 +92,17 @@ export class MemberRequests implements Service {
 
   /** Resolves with all members, after completing `change`. */
   ask(change: MemberChange | null, timeoutMs: number): Promise<readonly MemberStatus[]> {
-    const now = this.#parts.clock.now();
-    const refusableAt = now + Math.min(UNREACHABLE_AFTER_MS, timeoutMs / 2);
-    const remove = typeof change === "string" ? change : null;
-    const transfer =
-      change === null || typeof change === "string" ? null : { to: change.transferTo, refusableAt };
+    const { clock, turns } = this.#parts;
+    const now = clock.now();
+    const goal = goalOf(change, now + Math.min(UNREACHABLE_AFTER_MS, timeoutMs / 2));
     // A peer would drop a message with such an id.
-    if (transfer?.to != null && nodeIdProblem(transfer.to) !== null)
-      return Promise.reject(refusalText({ remove, transfer }, "unknown-member"));
-    this.#parts.turns.wake();
+    if (goal.type === "transfer" && goal.to !== null && nodeIdProblem(goal.to) !== null)
+      return Promise.reject(refusalError(goal, "unknown-member"));
+    turns.wake();
     return new Promise((resolve, reject) => {
-      const deadline = now + timeoutMs;
-      this.#waiting.set(++this.#last, { remove, transfer, deadline, resolve, reject, askAt: now });
+      this.#waiting.set(++this.#last, { goal, deadline: now + timeoutMs, resolve, reject, askAt: now });
       this.#plan();
-      this.#parts.turns.schedule();
+      turns.schedule();
     });
   }
 
@@ -129,35 +114,30 @@ export class MemberRequests implements Service {
 
   /** Sends the due requests to the leader, or answers them if this node leads. */
   run(now: number): void {
-    const { raft, id } = this.#parts;
     for (const [rpcId, waiting] of this.#waiting) {
-      const { deadline, askAt } = waiting;
-      if (deadline <= now) {
-        this.#settle(rpcId, { problem: null }, now);
-        continue;
-      }
-      if (askAt > now) continue;
-      waiting.askAt = now + ASK_EVERY_MS;
-      const { leader } = raft;
-      if (leader === null) continue;
-      const question = questionOf(waiting, leader, raft.term);
-      if (raft.role === "Leader") this.#settle(rpcId, this.#decide(question, now), now);
-      else
-        this.#parts.outbox.post(
-          { type: "MembersRequest", from: id, to: leader, call: rpcId, ...question },
-          false,
-        );
+      if (waiting.deadline <= now) this.#settle(rpcId, PENDING, now);
+      else if (waiting.askAt <= now) this.#askLeader(rpcId, waiting, now);
     }
     this.#plan();
   }
 
+  #askLeader(rpcId: number, waiting: MemberRequest, now: number): void {
+    const { id, outbox, raft } = this.#parts;
+    const { leader } = raft;
+    waiting.askAt = now + ASK_EVERY_MS;
+    if (leader === null) return;
+    const question = questionOf(waiting.goal, leader, raft.term);
+    if (raft.role === "Leader") this.#settle(rpcId, this.#answers.answer(question, now), now);
+    else outbox.post({ type: "MembersRequest", from: id, to: leader, call: rpcId, ...question }, false);
+  }
+
   /** Handles a peer's request. */
   #answer(request: MembersRequest, now: number): void {
-    const { raft, id } = this.#parts;
+    const { id, outbox, raft } = this.#parts;
     if (raft.role !== "Leader") return;
-    const { from: to, call: rpcId } = request;
-    this.#parts.outbox.post(
-      { type: "MembersResponse", from: id, to, call: rpcId, ...this.#decide(request, now) },
+    const answer = this.#answers.answer(request, now);
+    outbox.post(
+      { type: "MembersResponse", from: id, to: request.from, call: request.call, ...answer },
       false,
     );
   }
@@ -165,83 +145,40 @@ export class MemberRequests implements Service {
   #settle(rpcId: number, answer: MembersAnswer, now: number): void {
     const waiting = this.#waiting.get(rpcId);
     if (waiting === undefined) return;
-    const { remove, transfer, deadline, resolve, reject } = waiting;
-    const { members, storeId, problem } = transfer === null ? answer : judge(transfer, answer, now);
-    if (storeId !== undefined && waiting.storeId === undefined)
-      Object.assign(waiting, { storeId, askAt: now });
-    if (members !== undefined) resolve(members);
-    else if (problem !== null) reject(refusalText(waiting, problem));
-    else if (deadline > now) return;
-    else if (transfer?.from !== undefined) {
-      const message =
-        "timed out waiting for the new leader; it may be too far behind, or may still take over";
-      reject(new RaftLiteError("timeout", message, { status: 503, details: { outcome: "unknown" } }));
-    } else {
-      const outcome = remove === null ? "none" : "unknown";
-      reject(
-        noLeaderError(
-          "timed out waiting for a leader to respond",
-          outcome,
-          this.#parts.availability.whyNoLeader(),
-        ),
-      );
+    const { goal, deadline, resolve, reject } = waiting;
+    const { members, storeId, problem } = goal.type === "transfer" ? judge(goal, answer, now) : answer;
+    if (goal.type === "remove" && goal.storeId === undefined && storeId !== undefined) {
+      goal.storeId = storeId;
+      waiting.askAt = now;
     }
+    if (members !== undefined) resolve(members);
+    else if (problem !== null) reject(refusalError(goal, problem));
+    else if (deadline <= now) reject(this.#timeoutError(goal));
+    else return;
     this.#waiting.delete(rpcId);
   }
 
-  #decide({ remove, storeId, transferTerm, transferTo }: Question, now: number): MembersAnswer {
-    const { raft } = this.#parts;
-    const { configuration } = raft;
-    if (configuration === null) return { problem: null };
-    if (transferTerm !== undefined)
-      return { problem: transferTerm === raft.term ? this.#requestedTransfer.start(transferTo, now) : null };
-    if (remove !== null) {
-      const member = findNode(configuration, remove);
-      const isKnown = member !== undefined || configuration.removed?.some(({ id }) => id === remove) === true;
-      if (!isKnown) return { problem: "unknown-member" };
-      if (member && storeId === undefined) return { storeId: member.storeId, problem: null };
-      // If the member with this node id now has another data directory, it is a replacement and must stay. The requested
-      // removal has succeeded, because a replacement is added only after the removal is committed.
-      if (member && member.storeId !== (storeId ?? member.storeId))
-        return { members: this.#list(), problem: null };
-      const result = this.#parts.core.removeMember(remove, now);
-      const reason = result.accepted ? null : result.reason;
-      if (reason === "last-voter" || reason === "no-majority") return { problem: reason };
-      // The removal is complete when its entry is committed.
-      const { configuration: next, configurationIndex } = raft;
-      const hasGone = next !== null && findNode(next, remove) === undefined;
-      if (!hasGone || configurationIndex > raft.view().commitIndex) return { problem: null };
+  #timeoutError(goal: Goal): RaftLiteError {
+    if (goal.type === "transfer" && goal.from !== undefined) {
+      const message =
+        "timed out waiting for the new leader; it may be too far behind, or may still take over";
+      return new RaftLiteError("timeout", message, { status: 503, details: { outcome: "unknown" } });
     }
-    return { members: this.#list(), problem: null };
-  }
-
-  #list(): MemberStatus[] {
-    const { raft, id: self } = this.#parts;
-    const { directory } = this.#parts;
-    const configuration = raft.configuration!;
-    const { peers } = raft.view();
-    return nodesOf(configuration).map(({ id }) => {
-      const known = peers.find((peer) => peer.id === id);
-      const isSelf = id === self;
-      return {
-        id,
-        role: findMember(configuration, id) === undefined ? "learner" : "voter",
-        state: id === raft.leader ? "Leader" : "Follower",
-        address: (isSelf ? directory.memberAddress : directory.known.addressOf(id)) ?? "",
-        lag: isSelf ? 0 : this.#parts.durable.knownLagOf(known),
-        contactMs: isSelf ? 0 : wholeMs(known?.contactMs),
-        version: directory.versions.releaseOf(id),
-      };
-    });
+    const outcome = goal.type === "remove" ? "unknown" : "none";
+    return noLeaderError(
+      "timed out waiting for a leader to respond",
+      outcome,
+      this.#parts.availability.whyNoLeader(),
+    );
   }
 
   #rejectAll(error: RaftLiteError): void {
-    const { id } = this.#parts;
-    for (const { remove, resolve, reject } of this.#waiting.values()) {
+    const { id, peerRecords } = this.#parts;
+    for (const { goal, resolve, reject } of this.#waiting.values()) {
       // A request to remove this node itself gets no regular response, because the leader rejects all RPCs from a removed
       // node. Such a rejection proves that the removal is committed, so report success.
-      if (remove === id && this.#parts.peerRecords.isRemoved)
-        resolve(this.#list().filter((one) => one.id !== id));
+      if (goal.type === "remove" && goal.id === id && peerRecords.isRemoved)
+        resolve(this.#answers.list().filter((one) => one.id !== id));
       else reject(error);
     }
     this.#waiting.clear();
@@ -249,13 +186,28 @@ export class MemberRequests implements Service {
   }
 }
 
-function questionOf({ remove, storeId, transfer }: MemberRequest, leader: NodeId, term: number): Question {
-  if (transfer === null) return { remove, ...(storeId && { storeId }) };
-  transfer.from ??= leader;
-  if (isWanted(transfer, leader)) return { remove };
-  transfer.term ??= term;
-  if (transfer.term !== term) return { remove };
-  return { remove, transferTerm: term, ...(transfer.to !== null && { transferTo: transfer.to }) };
+function goalOf(change: MemberChange | null, refusableAt: number): Goal {
+  if (change === null) return { type: "list" };
+  return typeof change === "string"
+    ? { type: "remove", id: change }
+    : { type: "transfer", to: change.transferTo, refusableAt };
+}
+
+const LIST_ONLY: MembersQuestion = { remove: null };
+
+function questionOf(goal: Goal, leader: NodeId, term: number): MembersQuestion {
+  switch (goal.type) {
+    case "list":
+      return LIST_ONLY;
+    case "remove":
+      return { remove: goal.id, ...(goal.storeId && { storeId: goal.storeId }) };
+    case "transfer":
+      goal.from ??= leader;
+      if (isWanted(goal, leader)) return LIST_ONLY;
+      goal.term ??= term;
+      if (goal.term !== term) return LIST_ONLY;
+      return { remove: null, transferTerm: term, ...(goal.to !== null && { transferTo: goal.to }) };
+  }
 }
 
 function isWanted({ to, from }: Transfer, leader: NodeId | undefined): boolean {
@@ -268,7 +220,7 @@ function judge(transfer: Transfer, answer: MembersAnswer, now: number): MembersA
   if (members !== undefined && !isWanted(transfer, members.find(({ state }) => state === "Leader")?.id))
     return { problem: "superseded" };
   if (problem === null) transfer.refusableAt = Number.POSITIVE_INFINITY;
-  return problem === "member-unreachable" && now < transfer.refusableAt ? { problem: null } : answer;
+  return problem === "member-unreachable" && now < transfer.refusableAt ? PENDING : answer;
 }
 
 const REASONS: {
@@ -291,21 +243,19 @@ const REASONS: {
   "no-majority": [409, "a majority of the remaining voters must be reachable; start one of them first"],
 };
 
-function refusalText(
-  { remove, transfer }: Pick<MemberRequest, "remove" | "transfer">,
-  problem: string,
-): RaftLiteError {
+function refusalError(goal: Goal, problem: string): RaftLiteError {
   const [status, why] = REASONS[problem as keyof typeof REASONS] ?? [409, problem];
-  const message =
-    transfer === null
-      ? `cannot remove node ${remove}: ${why}`
-      : `cannot transfer leadership${transfer.to === null ? "" : ` to ${transfer.to.slice(0, 40)}`}: ${problem === "last-voter" ? "there is no other voter" : why}`;
-  return new RaftLiteError(problem as ErrorCode, message, { status });
+  const error = (message: string) => new RaftLiteError(problem as ErrorCode, message, { status });
+  switch (goal.type) {
+    case "list":
+      return error(`cannot list the members: ${why}`);
+    case "remove":
+      return error(`cannot remove node ${goal.id}: ${why}`);
+    case "transfer": {
+      const target = goal.to === null ? "" : ` to ${goal.to.slice(0, 40)}`;
+      return error(
+        `cannot transfer leadership${target}: ${problem === "last-voter" ? "there is no other voter" : why}`,
+      );
+    }
+  }
 }
-
-function wholeMs(ms: number | null | undefined): number | null {
-  return ms == null ? null : Math.round(ms);
-}
-
-/** The id of a member to remove, or a transfer of leadership: to a voter, or with null to the one that the leader picks. */
-export type MemberChange = NodeId | { readonly transferTo: NodeId | null };

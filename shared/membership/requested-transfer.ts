@@ -12,33 +12,46 @@ interface TransferParts {
 
 export type TransferRefusal = "unknown-member" | "not-a-voter" | "last-voter" | "member-unreachable";
 
+type TransferOutcome =
+  | { readonly type: "started" }
+  /** The last attempt was too recent. The repeated request starts the next one. */
+  | { readonly type: "postponed" }
+  | { readonly type: "refused"; readonly reason: TransferRefusal };
+
 /** A transfer holds writes back for up to one election timeout. If it fails, they get the rest of this many timeouts. */
 const TIMEOUTS_PER_ATTEMPT = 3;
 
 /** The leader's part of a leadership transfer that an operator has requested. */
 export class RequestedTransfer {
   readonly #parts: TransferParts;
-  #last = { term: 0, at: 0 };
+  #lastAttempt = { term: 0, at: 0 };
 
   constructor(parts: TransferParts) {
     this.#parts = parts;
   }
 
-  /** Starts a transfer to `to`, or to the best voter. Returns null if one is under way or will be tried again. */
-  start(to: NodeId | undefined, now: number): TransferRefusal | null {
-    const { raft } = this.#parts;
+  /** Starts a transfer to `to`, or to the best voter. */
+  start(to: NodeId | undefined, now: number): TransferOutcome {
+    const { core, raft, turns } = this.#parts;
     const configuration = raft.configuration!;
-    if (to !== undefined && findNode(configuration, to) === undefined) return "unknown-member";
-    const voters = raft.view().peers.filter(({ id }) => isMember(configuration, id) && id === (to ?? id));
-    if (voters.length === 0) return to === undefined ? "last-voter" : "not-a-voter";
+    if (to !== undefined && findNode(configuration, to) === undefined) return refused("unknown-member");
+    const targets = raft
+      .view()
+      .peers.filter(({ id }) => isMember(configuration, id) && (to === undefined || id === to));
+    if (targets.length === 0) return refused(to === undefined ? "last-voter" : "not-a-voter");
     // A quiesced leader does not know which followers are up.
-    this.#parts.turns.wake();
+    turns.wake();
     const timeoutMs = raft.electionTimeoutMs();
-    if (!voters.some(({ contactMs }) => contactMs !== null && contactMs < timeoutMs))
-      return "member-unreachable";
-    if (this.#last.term === raft.term && now < this.#last.at + TIMEOUTS_PER_ATTEMPT * timeoutMs) return null;
-    this.#last = { term: raft.term, at: now };
-    this.#parts.core.transferLeadership(to === undefined ? {} : { to }, now);
-    return null;
+    if (!targets.some(({ contactMs }) => contactMs !== null && contactMs < timeoutMs))
+      return refused("member-unreachable");
+    const { term, at } = this.#lastAttempt;
+    if (term === raft.term && now < at + TIMEOUTS_PER_ATTEMPT * timeoutMs) return { type: "postponed" };
+    this.#lastAttempt = { term: raft.term, at: now };
+    core.transferLeadership(to === undefined ? {} : { to }, now);
+    return { type: "started" };
   }
+}
+
+function refused(reason: TransferRefusal): TransferOutcome {
+  return { type: "refused", reason };
 }

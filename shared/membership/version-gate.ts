@@ -126,21 +126,21 @@ export class VersionGate implements VersionHold, Service {
    * list that have never appeared, because their release is unknown. This request ends that delay.
    */
   #ask(leader: NodeId, requirement: Requirement): void {
-    const { id } = this.#parts;
+    const { id, outbox, turns } = this.#parts;
     const request = { type: "LevelRequest", from: id, to: leader, ...requirement } as const;
-    if (leader === id) this.#parts.turns.enqueue(request);
-    else this.#parts.outbox.post(request, false);
-    this.#parts.turns.schedule();
+    if (leader === id) turns.enqueue(request);
+    else outbox.post(request, false);
+    turns.schedule();
   }
 
   async hold(command: Command, options: RequestOptions): Promise<number> {
-    const { clock, applier, policy, raft, reads } = this.#parts;
-    const { versions } = this.#parts.directory;
+    const { applier, clock, directory, policy, raft, reads } = this.#parts;
     const deadline = clock.now() + options.timeoutMs;
     const clusterVersion = this.#requirementOf(command, options)?.level ?? FIRST_CLUSTER_VERSION;
     if (clusterVersion === CLUSTER_VERSION_WITH_EXPIRY && this.#knownClusterVersion < clusterVersion)
       throw noExpiryError();
-    if (raft.quiet && clusterVersion > AUTOMATIC_CLUSTER_VERSION) versions.forgetWithout(clusterVersion);
+    if (raft.quiet && clusterVersion > AUTOMATIC_CLUSTER_VERSION)
+      directory.versions.forgetWithout(clusterVersion);
     const check = policy.checkBefore?.(clusterVersion);
     if (check) {
       await reads.read(options);
@@ -154,11 +154,11 @@ export class VersionGate implements VersionHold, Service {
 
   /** Asks the leader for the version that the command needs, until the cluster has it or there is no reason to wait. */
   async #awaitRaise(command: Command, options: RequestOptions, deadline: number): Promise<number> {
-    const { clock } = this.#parts;
+    const { clock, durable, turns } = this.#parts;
     let inquiry: Inquiry | undefined;
     for (;;) {
-      this.#parts.turns.wake();
-      const { leader } = this.#parts.durable.view;
+      turns.wake();
+      const { leader } = durable.view;
       const requirement = this.#requirementOf(command, options);
       const clusterVersion = requirement?.level;
       if (leader !== null && requirement !== null) this.#ask(leader, requirement);
@@ -170,16 +170,24 @@ export class VersionGate implements VersionHold, Service {
       if (!this.mustWait(command, options) && timeoutMs > 0) return timeoutMs;
       if (end !== "timeout" || (timeoutMs > 0 && this.#mayStillRise(inquiry))) continue;
 
-      // Blame older members only if this node's view is known to be current. Otherwise report a timeout.
-      if (leader === null || !this.mustWait(command, options) || this.#isLagging)
-        throw this.#timeoutError(leader);
-      if (clusterVersion === CLUSTER_VERSION_WITH_EXPIRY && this.#isTooSoonToRefuse(leader, inquiry.since))
-        throw clusterVersionTimeoutError(leader);
-      if (!(await (inquiry.isCurrent ?? this.#confirmCurrent(leader, deadline))))
-        throw this.#timeoutError(leader);
+      if (!this.mustWait(command, options)) throw this.#timeoutError(leader);
+      await this.#checkMayRefuse(clusterVersion, inquiry, deadline);
       if (this.mustWait(command, options)) throw this.#refusal(clusterVersion);
       return Math.max(1, deadline - clock.now());
     }
+  }
+
+  /** Older members are blamed only if this node's view is known to be current. Otherwise this throws a timeout. */
+  async #checkMayRefuse(
+    clusterVersion: number | undefined,
+    inquiry: Inquiry,
+    deadline: number,
+  ): Promise<void> {
+    const { leader, since, isCurrent } = inquiry;
+    if (leader === null || this.#isLagging) throw this.#timeoutError(leader);
+    if (clusterVersion === CLUSTER_VERSION_WITH_EXPIRY && this.#isTooSoonToRefuse(leader, since))
+      throw clusterVersionTimeoutError(leader);
+    if (!(await (isCurrent ?? this.#confirmCurrent(leader, deadline)))) throw this.#timeoutError(leader);
   }
 
   #waitForChange(clusterVersion: number | undefined, inquiry: Inquiry, deadline: number): Promise<WaitEnd> {
@@ -194,27 +202,23 @@ export class VersionGate implements VersionHold, Service {
 
   /** Whether a higher version is in this node's log and about to be applied, or may be in entries that it has yet to receive. */
   get #isLagging(): boolean {
-    const { applier, catchUp } = this.#parts;
-    return (
-      this.#parts.directory.versions.isAbove(applier.clusterVersion, applier.version) ||
-      catchUp.problem !== null
-    );
+    const { applier, catchUp, directory } = this.#parts;
+    return directory.versions.isAbove(applier.clusterVersion, applier.version) || catchUp.problem !== null;
   }
 
   /** Whether another wait is worthwhile: this node lags, the leader has not been asked, or it still waits for a member. */
   #mayStillRise({ leader, since }: Inquiry): boolean {
-    const { clock, lifecycle, raft } = this.#parts;
-    const { view } = this.#parts.durable;
-    if (this.#isLagging || leader === null || leader !== view.leader) return true;
+    const { clock, durable, lifecycle, raft } = this.#parts;
+    if (this.#isLagging || leader === null || leader !== durable.view.leader) return true;
     return (
       lifecycle.waitsBrieflyForMembers && clock.now() < since + raft.electionTimeoutMs() + TIMEOUT_MS / 2
     );
   }
 
   #timeoutError(leader: NodeId | null): RaftLiteError {
-    const { availability } = this.#parts;
+    const { availability, catchUp } = this.#parts;
     if (leader !== null)
-      return clusterVersionUnknownError(leader, this.#parts.catchUp.problem ?? availability.whyNoAnswer());
+      return clusterVersionUnknownError(leader, catchUp.problem ?? availability.whyNoAnswer());
     const message = "timed out waiting for a leader; the command was not carried out";
     return noLeaderError(message, "none", availability.whyNoLeader());
   }
@@ -224,19 +228,16 @@ export class VersionGate implements VersionHold, Service {
    * cut off, or lags by less than an election timeout, so it waits for a linearizable read. Never rejects.
    */
   async #confirmCurrent(leader: NodeId, deadline: number): Promise<boolean> {
-    const { id, clock } = this.#parts;
+    const { clock, id, reads } = this.#parts;
     if (leader === id) return true;
-    return await this.#parts.reads.confirmLeader(deadline - clock.now());
+    return await reads.confirmLeader(deadline - clock.now());
   }
 
   /** `clusterVersion` is undefined if the command needs only a higher state machine version. */
   #refusal(clusterVersion: number | undefined): RaftLiteError {
-    const { versions } = this.#parts.directory;
-    return olderMembersError(
-      clusterVersion === undefined
-        ? null
-        : versions.whyBelow(clusterVersion, this.#parts.durable.view.leader),
-    );
+    const { directory, durable } = this.#parts;
+    if (clusterVersion === undefined) return olderMembersError(null);
+    return olderMembersError(directory.versions.whyBelow(clusterVersion, durable.view.leader));
   }
 
   /**
@@ -276,11 +277,9 @@ export class VersionGate implements VersionHold, Service {
     if (clusterVersion <= AUTOMATIC_CLUSTER_VERSION) return false;
     const older = this.#membersWithout(clusterVersion);
     if (clusterVersion === CLUSTER_VERSION_WITH_CHANGES) return older.length > 0;
-    const { id } = this.#parts;
-    const { view } = this.#parts.durable;
-    return older.some((member) =>
-      view.leader === id ? this.#parts.peerFacts.canReach(member) : member === view.leader,
-    );
+    const { durable, id, peerFacts } = this.#parts;
+    const { leader } = durable.view;
+    return older.some((member) => (leader === id ? peerFacts.canReach(member) : member === leader));
   }
 
   /**
