@@ -16,16 +16,20 @@ import { damaged } from "../storage/entry-row.ts";
 import type { IncarnationHistory } from "../storage/incarnation-history.ts";
 import type { LogStore } from "../storage/log-store.ts";
 import type { PeerRecords } from "../storage/peer-records.ts";
+import { Applicants } from "./discovery/applicants.ts";
 import { Dialing } from "./discovery/dialing.ts";
 import { JoinRequests } from "./discovery/join-requests.ts";
+import { OutdatedAddresses } from "./discovery/member-addresses.ts";
 import { PeerAdmission } from "./discovery/peer-admission.ts";
 import { PeerDirectory } from "./discovery/peer-directory.ts";
+import { Waker } from "./discovery/waking.ts";
 import { Gate } from "./gate.ts";
 import { DivergenceDetector } from "./identity/divergence-detector.ts";
 import { RollbackDetector } from "./identity/rollback-detector.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { Reconciler } from "./reconciler.ts";
 import { Survey } from "./survey.ts";
+import { Upkeep } from "./upkeep.ts";
 
 interface MembershipParts {
   readonly clock: Clock;
@@ -60,15 +64,19 @@ export class Membership implements Members {
     const { options, raft, rpc, services } = parts;
     const rollbackDetector = new RollbackDetector(parts);
     const directory = createDirectory(parts, rollbackDetector);
-    const divergence = new DivergenceDetector(parts, rollbackDetector, (message) => rpc.post(message, false));
-    const joinRequests = new JoinRequests(parts, directory, (address, storeId) =>
-      rpc.probe(address, storeId),
-    );
-    const dialing = new Dialing({ ...parts, directory });
-    const admission = new PeerAdmission(parts, directory, rollbackDetector, joinRequests, () =>
-      dialing.askSoon(),
-    );
-    const reconciler = new Reconciler({ ...parts, directory, joinRequests });
+    const shared = { ...parts, directory, rollbackDetector, resumeUpkeep: (): void => upkeep.resume() };
+    const divergence = new DivergenceDetector({ ...shared, outbox: rpc });
+    const applicants = new Applicants(shared);
+    const dialing = new Dialing(shared);
+    const waker = new Waker(shared);
+    const joinRequests = new JoinRequests({ ...shared, applicants, waker });
+    const admission = new PeerAdmission({ ...shared, dialing, joinRequests, waker });
+    const reconciler = new Reconciler({
+      ...shared,
+      applicants,
+      outdatedAddresses: new OutdatedAddresses(shared),
+    });
+    const upkeep = new Upkeep({ ...shared, dialing, reconciler });
 
     services.attach({
       on: {
@@ -83,26 +91,23 @@ export class Membership implements Members {
         LogsDiffer: (message) => divergence.take(message),
       },
     });
-    services.attach(reconciler);
-    services.attach(dialing);
+    services.attach(upkeep);
     if (options.start?.type === "auto-join") {
       directory.setPlan(null);
       if (directory.clusterId === null)
-        services.attach(
-          new Survey({ ...parts, dialing, directory, reconciler }, options.start.createSurveyor),
-        );
+        services.attach(new Survey({ ...shared, dialing, reconciler }, options.start.createSurveyor));
     }
 
     this.directory = directory;
     this.rollbackDetector = rollbackDetector;
     this.divergence = divergence;
-    this.gate = new Gate({ ...parts, admission, directory, divergence });
+    this.gate = new Gate({ ...shared, admission, divergence });
     this.isGroup = options.start?.type === "group";
     this.discoveryDone = reconciler.discoveryDone;
   }
 
   get clusterId(): string | null {
-    return this.directory.clusterId;
+    return this.directory.own.clusterId;
   }
 
   get isOutside(): boolean {

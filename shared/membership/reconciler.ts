@@ -1,35 +1,32 @@
 import { RaftLiteError } from "../errors.ts";
+import { FIRST_CLUSTER_VERSION } from "../raft/cluster-version.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { CoreRequests, RaftReader } from "../replica/core.ts";
-import type { EventHandlers, Service } from "../replica/services.ts";
 import type { LogStore } from "../storage/log-store.ts";
-import type { JoinRequests } from "./discovery/join-requests.ts";
+import { hasOpenSlot } from "./admission/checks.ts";
+import type { Applicants } from "./discovery/applicants.ts";
+import type { OutdatedAddresses } from "./discovery/member-addresses.ts";
 import type { PeerDirectory } from "./discovery/peer-directory.ts";
 import { FOREIGN_CLUSTER } from "./identity/peer-refusals.ts";
 import type { NodeOptions } from "./node-options.ts";
 
 interface ReconcilerParts {
+  readonly applicants: Applicants;
   readonly core: CoreRequests;
   readonly directory: PeerDirectory;
   readonly id: NodeId;
-  readonly joinRequests: JoinRequests;
   readonly log: LogStore;
   readonly options: NodeOptions;
+  readonly outdatedAddresses: OutdatedAddresses;
   readonly raft: RaftReader;
 }
 
 /**
  * Brings the core's configuration in line with what the directory knows. While the log has no configuration, that is a
- * provisional one. Later, a leader fills unclaimed voter slots, adds joining nodes and raises versions.
+ * provisional one. Later, a leader fills unclaimed voter slots, adds joining nodes, stores new addresses and raises
+ * versions.
  */
-export class Reconciler implements Service {
-  readonly pollAt: number = Number.NEGATIVE_INFINITY;
-  readonly on: EventHandlers = {
-    LevelRequest: (request, now) => {
-      this.#parts.directory.versions.request(request, now);
-      this.#parts.core.hurryRaise(now);
-    },
-  };
+export class Reconciler {
   readonly #parts: ReconcilerParts;
   readonly #discoveryDone = Promise.withResolvers<void>();
   /** True until a joining node with existing data has checked that this data belongs to the cluster that it was told to join. */
@@ -46,7 +43,20 @@ export class Reconciler implements Service {
     return this.#discoveryDone.promise;
   }
 
-  poll(now: number): void {
+  /** Whether `reconcile` has nothing to repeat. The core may decline any request, so it is repeated in every turn until then. */
+  isSettled(now: number): boolean {
+    const { applicants, directory, outdatedAddresses, raft } = this.#parts;
+    if (this.#checksCluster || raft.configurationIndex === 0) return false;
+    if (raft.role !== "Leader") return true;
+    return (
+      !hasOpenSlot(raft.configuration) &&
+      !applicants.isAnyConfirmed(now) &&
+      outdatedAddresses.isSettled &&
+      directory.versions.isSettled(now)
+    );
+  }
+
+  reconcile(now: number): void {
     const { directory, raft } = this.#parts;
     if (this.#checksCluster) this.#checkCluster();
     if (raft.configurationIndex === 0) this.#offerProvisional(now);
@@ -65,13 +75,22 @@ export class Reconciler implements Service {
   }
 
   #changeConfiguration(now: number): void {
-    const { core, directory, joinRequests } = this.#parts;
+    const { applicants, core, directory } = this.#parts;
     const member = directory.bootstrap.claimant();
     if (member) core.claimSlot(member, now);
-    joinRequests.poll(now);
+    applicants.advance(now);
+    this.#storeNewAddress(now);
     for (const raise of directory.versions.next(now)) core.raiseClusterVersion(raise, now);
     for (const raise of directory.versions.nextStateMachineVersions(now))
       core.raiseStateMachineVersion(raise, now);
+  }
+
+  #storeNewAddress(now: number): void {
+    const { core, directory, outdatedAddresses, raft } = this.#parts;
+    if (raft.quiet || directory.versions.inForce === FIRST_CLUSTER_VERSION) return;
+    const moved = outdatedAddresses.next(raft.configuration!, now);
+    if (moved !== undefined) core.setAddress(moved, now);
+    else if (outdatedAddresses.hasPendingAddressCheck) core.stayAwake(now);
   }
 
   /** Throws `foreign-cluster` if this node was started to join another cluster than that of its data. */

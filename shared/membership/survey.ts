@@ -36,7 +36,7 @@ export class Survey implements Service {
     const { directory, options, reporter, rpc, turns } = parts;
     this.#parts = parts;
     this.#surveyor = createSurveyor({
-      addresses: directory.known.list.others.map(({ address }) => address),
+      addresses: directory.known.list.summary.others.map(({ address }) => address),
       timeoutMs: 2 * rpc.rpcTimeoutMs,
       host: options.host,
       introduction: () => directory.introduction(),
@@ -53,6 +53,6 @@ export class Survey implements Service {
     this.dueAt = plan === null ? Number.POSITIVE_INFINITY : this.#surveyor.pollAt;
     if (plan !== null) core.stayAwake(now);
     else if (directory.clusterId !== null) services.detach(this);
-    reconciler.poll(now);
+    reconciler.reconcile(now);
   }
 }

@@ -45,19 +45,15 @@ export class Bootstrap {
   /** Returns the configuration to use while the log has none, or null if this node must not take part in an election yet. */
   provisional(): Configuration | null {
     const { id, storeId, candidateClusterId, start } = this.#options;
-    if (this.#own.clusterId !== null || !this.#list.isAllTried || this.#list.hasDuplicate) return null;
-    if (start?.type === "join") return null;
-    const others = this.#list.others;
-    if (this.findsOnlyItself()) return null;
+    const { others, isAllTried, hasDuplicate } = this.#list.summary;
+    if (this.#own.clusterId !== null || !isAllTried || hasDuplicate) return null;
+    if (start?.type === "join" || this.findsOnlyItself()) return null;
     // If a node in the peer list is already in a cluster, this node must join that cluster instead of bootstrapping another.
     if (others.some(({ clusterId }) => clusterId !== null)) return null;
     const self: Member = { id, storeId, address: this.#known.asDialled(this.#self.peerAddress) };
-    const slots = others.map((listed): Slot => {
-      const { address, found, problem } = listed;
-      return found && problem === null && this.countsSameSize(listed)
-        ? { ...found, address }
-        : { id: null, address };
-    });
+    const slots = others.map(
+      (listed): Slot => this.#candidateAt(listed) ?? { id: null, address: listed.address },
+    );
     if (
       start?.type === "auto-join" &&
       (this.plan?.action !== "found" || slots.some((slot) => slot.id === null))
@@ -73,22 +69,28 @@ export class Bootstrap {
   claimant(): Member | null {
     const { configuration } = this.#known;
     if (configuration === null || !hasOpenSlot(configuration)) return null;
-    for (const listed of this.#list.others) {
-      const { address, found, problem } = listed;
-      if (!this.countsSameSize(listed) || !found || problem !== null || findMember(configuration, found.id))
-        continue;
+    for (const listed of this.#list.summary.others) {
+      const candidate = this.#candidateAt(listed);
+      if (candidate === null || findMember(configuration, candidate.id)) continue;
       // Skip a node at an existing member's address. It replaces that member, and is not the initial member for which the
       // voter slot is reserved.
-      if (configuration.slots.some((slot) => slot.id !== null && slot.address === address)) continue;
-      return { ...found, address };
+      if (configuration.slots.some((slot) => slot.id !== null && slot.address === listed.address)) continue;
+      return candidate;
     }
     return null;
   }
 
+  /** The node at this address, if it may have a voter slot. */
+  #candidateAt(listed: ListedAddress): Member | null {
+    const { state, address } = listed;
+    return state.type === "identified" && this.countsSameSize(listed) ? { ...state.node, address } : null;
+  }
+
   /** Whether `id` is in the log's configuration or, while the log has none, in the provisional configuration. */
   isMember(id: NodeId): boolean {
-    const configuration = this.#known.configuration ?? this.provisional();
-    return configuration !== null && findNode(configuration, id) !== undefined;
+    if (this.#known.configuration !== null) return this.#known.inLog.has(id);
+    const provisional = this.provisional();
+    return provisional !== null && findNode(provisional, id) !== undefined;
   }
 
   /**
@@ -104,6 +106,6 @@ export class Bootstrap {
    * a cluster, each of the others would found one as well.
    */
   findsOnlyItself(): boolean {
-    return this.isNeeded && this.#list.namesOnlySelf;
+    return this.isNeeded && this.#list.summary.namesOnlySelf;
   }
 }

@@ -2,21 +2,16 @@ import type { RpcClient } from "../../peers/rpc-client.ts";
 import type { RaftReader } from "../../replica/core.ts";
 import type { Lifecycle } from "../../replica/hibernation.ts";
 import type { Clock } from "../../replica/ports.ts";
-import type { EventHandlers, Service } from "../../replica/services.ts";
 import type { Turns } from "../../replica/turns.ts";
-import type { Discovery } from "./discovery.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
-
-/**
- * Schedules the RPCs that find out which node is at which address. An address is not asked again once a matching node has
- * answered there.
- */
 
 interface DialingParts {
   readonly clock: Clock;
   readonly directory: PeerDirectory;
   readonly lifecycle: Lifecycle;
   readonly raft: RaftReader;
+  /** See `Upkeep.resume`. */
+  readonly resumeUpkeep: () => void;
   readonly rpc: RpcClient;
   readonly turns: Turns;
 }
@@ -34,35 +29,37 @@ interface Dial {
   isInFlight: boolean;
 }
 
-export class Dialing implements Service {
-  dueAt: number = Number.POSITIVE_INFINITY;
-  /** The addresses depend on the configuration and the role, as they are at the end of a turn. */
-  readonly on: EventHandlers = { sending: (now) => this.#dialIfNeeded(now) };
+/**
+ * Schedules the RPCs that find out which node is at which address. An address is not asked again once a matching node has
+ * answered there.
+ */
+export class Dialing {
   readonly #parts: DialingParts;
-  readonly #discovery: Discovery;
   readonly #dials = new Map<string, Dial>();
 
   constructor(parts: DialingParts) {
     this.#parts = parts;
-    this.#discovery = parts.directory.discovery;
   }
 
-  #dialIfNeeded(now: number): void {
-    const { directory, lifecycle, raft } = this.#parts;
-    const dials =
-      !raft.quiet && (lifecycle.dialsMembers || raft.role === "Leader" || !directory.own.isBoundVoter);
-    this.dueAt = dials ? this.#dial(now) : Number.POSITIVE_INFINITY;
+  /** Whether `dial` has nothing to do before the time that it has returned, unless the directory changes. */
+  get isSettled(): boolean {
+    return (
+      this.#parts.directory.discovery.isSettled && !this.#dials.values().some(({ isInFlight }) => isInFlight)
+    );
   }
 
   /** Contacts the addresses that are due. Returns the time of the next attempt, or Infinity if none is planned. */
-  #dial(now: number): number {
+  dial(now: number): number {
+    const { directory, lifecycle, raft } = this.#parts;
+    const leavesItToLeader = !lifecycle.dialsMembers && raft.role !== "Leader" && directory.own.isBoundVoter;
     let nextAt = Number.POSITIVE_INFINITY;
-    for (const address of this.#discovery.addressesToAsk()) {
-      let dial = this.#dials.get(address);
-      if (!dial) {
-        dial = { nextAt: now, pauseMs: firstPauseMs, isInFlight: false };
-        this.#dials.set(address, dial);
-      }
+    if (raft.quiet || leavesItToLeader) return nextAt;
+    for (const address of directory.discovery.addressesToAsk()) {
+      const dial = this.#dials.getOrInsert(address, {
+        nextAt: now,
+        pauseMs: firstPauseMs,
+        isInFlight: false,
+      });
       if (!dial.isInFlight && dial.nextAt <= now) this.#ask(address, dial);
       if (!dial.isInFlight) nextAt = Math.min(nextAt, dial.nextAt);
     }
@@ -70,11 +67,12 @@ export class Dialing implements Service {
   }
 
   #ask(address: string, dial: Dial): void {
+    const { clock, directory, rpc, turns } = this.#parts;
+    const { discovery } = directory;
     dial.isInFlight = true;
     dial.nextAt = Number.POSITIVE_INFINITY;
-    const discovery = this.#discovery;
     const { discoveries } = discovery;
-    const endProbe = discovery.beginProbe(address);
+    const endProbe = directory.known.moved.beginProbe(address);
     const end = (answered: boolean) => {
       endProbe();
       dial.isInFlight = false;
@@ -82,15 +80,13 @@ export class Dialing implements Service {
       else dial.pauseMs = discovery.isSizePendingAt(address) ? sizePendingPauseMs : maxPauseMs;
       // If one of the two nodes has no voter slot in the other's cluster, retry the address only after the peer has sent an
       // RPC.
-      const nextAt = discovery.hasNoSlotAt(address)
-        ? Number.POSITIVE_INFINITY
-        : this.#parts.clock.now() + dial.pauseMs;
+      const nextAt = discovery.hasNoSlotAt(address) ? Number.POSITIVE_INFINITY : clock.now() + dial.pauseMs;
       // After a failure, keep an earlier time that `askSoon` set meanwhile: the peer may have started after the RPC began.
       dial.nextAt = answered ? nextAt : Math.min(dial.nextAt, nextAt);
       if (discovery.isDiscovering) this.askSoon();
-      else this.#parts.turns.schedule();
+      else turns.schedule();
     };
-    this.#parts.rpc.exchange(address, this.#parts.rpc.rpcTimeoutMs).then(
+    rpc.exchange(address, rpc.rpcTimeoutMs).then(
       () => end(true),
       () => {
         discovery.recordNoAnswer(address, discoveries);
@@ -103,6 +99,7 @@ export class Dialing implements Service {
   askSoon(): void {
     const soon = this.#parts.clock.now() + minPauseMs;
     for (const dial of this.#dials.values()) dial.nextAt = Math.min(dial.nextAt, soon);
+    this.#parts.resumeUpkeep();
     this.#parts.turns.schedule();
   }
 }

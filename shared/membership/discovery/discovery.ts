@@ -1,15 +1,17 @@
 import { findNode, hasNode, nodesOf } from "../../raft/configuration.ts";
-import type { Member } from "../../raft/types.ts";
+import type { Member, NodeId } from "../../raft/types.ts";
 import type { OwnMembership } from "../identity/own-membership.ts";
 import type { PeerRefusal } from "../identity/peer-refusals.ts";
-import { NOT_A_MEMBER } from "../identity/peer-refusals.ts";
 import type { Bootstrap, BootstrapOptions } from "./bootstrap.ts";
 import type { KnownPeers } from "./known-peers.ts";
 import type { ListedAddress, PeerList } from "./peer-list.ts";
+import { hasNoSlot } from "./peer-list.ts";
 
 export interface DiscoveryOptions extends BootstrapOptions {
   /** See `Lifecycle.dialsMembers`. Default: true. */
   readonly dialsMembers?: () => boolean;
+  /** Called when the members whose incarnation is unknown have changed. */
+  readonly onChange?: () => void;
 }
 
 /**
@@ -36,56 +38,76 @@ export class Discovery {
     this.#bootstrap = bootstrap;
   }
 
-  /** Returns the addresses whose node must still be identified. Usually empty once every member is known. */
+  /** Returns the addresses to contact. Usually empty once every member is known. */
   addressesToAsk(): string[] {
-    // This runs in every turn of the loop, so it computes an address only if that address must be contacted.
-    const addresses: string[] = [];
-    if (this.#bootstrap.plan?.action === "wait") return addresses;
-    // A Durable Object's name is its address, and its incarnation never changes, so such members need no discovery.
-    const trustsLog = this.#options.dialsMembers?.() === false && this.#own.isBoundVoter;
-    for (const listed of this.#list.all) {
-      if (trustsLog && listed.problem === null && this.#bootstrap.isMember(listed.expectedId ?? "")) continue;
-      if (listed.isSelf) {
-        // Keep probing an address that led to this node itself, because a load balancer there may choose another node the
-        // next time.
-        if (this.#bootstrap.findsOnlyItself()) addresses.push(listed.address);
-        continue;
-      }
-      if (
-        listed.found === null ||
-        listed.problem !== null ||
-        !this.#bootstrap.countsSameSize(listed) ||
-        this.#isUnclaimed(listed)
-      )
-        addresses.push(listed.address);
-    }
-    for (const slot of this.#known.configuration?.slots ?? []) {
-      if (slot.id !== null) continue;
-      const address = this.#known.asDialled(slot.address);
-      if (this.#list.at(address) === undefined) addresses.push(address);
-    }
-    // A removed learner gets no more messages. So a learner without a leader contacts its peers to find out why.
-    if (this.#own.mustAskAgain || (this.#own.isLearner && this.#options.hasLeader?.() === false))
-      for (const { address } of [...this.#known.peers(), ...this.#list.others])
-        if (!addresses.includes(address)) addresses.push(address);
-    // Do not keep asking at a moved peer's new address. If another cluster took it over, that would be a request to join it.
-    this.#known.moved.addAddressesToAsk(addresses);
-    if (this.#own.clusterId === null || trustsLog) return addresses;
-    for (const { id } of this.#unrecorded) {
-      const address = this.#known.hasSuccessor(id) ? null : this.#known.addressOf(id);
-      if (address !== null && !addresses.includes(address)) addresses.push(address);
-    }
-    return addresses;
+    if (this.#bootstrap.plan?.action === "wait") return [];
+    const addresses = new Set([
+      ...this.#unresolvedEntries(),
+      ...this.#unlistedOpenSlots(),
+      ...(this.#own.doubtsMembership ? this.#allPeers() : []),
+      ...this.#known.moved.addressesToProbe(),
+      ...this.#unrecordedMembers(),
+    ]);
+    return [...addresses];
   }
 
-  /** Whether this node or the peer at this peer list address still waits to be added to the other's cluster. */
-  #isUnclaimed(listed: ListedAddress): boolean {
-    if (listed.found === null) return false;
+  /** Whether `addressesToAsk` can change only together with the peer list, the configuration or a call of `onChange`. */
+  get isSettled(): boolean {
+    return this.#own.isBoundVoter && !this.#known.moved.isAnyAway && this.#unrecordedMembers().length === 0;
+  }
+
+  /** A Durable Object's name is its address, and its incarnation never changes, so such members need no discovery. */
+  get #trustsLog(): boolean {
+    return this.#options.dialsMembers?.() === false && this.#own.isBoundVoter;
+  }
+
+  #unresolvedEntries(): string[] {
+    return this.#list.all.filter((listed) => this.#isUnresolved(listed)).map(({ address }) => address);
+  }
+
+  #isUnresolved(listed: ListedAddress): boolean {
+    const { state, expectedId, clusterId } = listed;
+    const isKnownFromLog = this.#trustsLog && expectedId !== null && this.#bootstrap.isMember(expectedId);
+    switch (state.type) {
+      case "untried":
+      case "silent":
+        return !isKnownFromLog;
+      case "identified":
+        if (isKnownFromLog) return false;
+        return !this.#bootstrap.countsSameSize(listed) || this.#awaitsAdmission(state.node.id, clusterId);
+      case "refused":
+        return true;
+      case "self":
+        // A load balancer at this address may choose another node the next time.
+        return this.#bootstrap.findsOnlyItself();
+    }
+  }
+
+  /** Whether this node or the peer `id`, which is in the cluster `clusterId`, still waits to be added to the other's cluster. */
+  #awaitsAdmission(id: NodeId, clusterId: string | null): boolean {
+    const { configuration } = this.#known;
+    if (configuration !== null) return findNode(configuration, id) === undefined;
     // Keep contacting a peer that is in a cluster until this node is added or rejected. A joining node does so even before
     // the peer has a cluster, because no initial member will contact it.
-    const waitsToJoin = listed.clusterId !== null || this.#options.start?.type === "join";
-    if (this.#known.configuration === null) return this.#own.clusterId === null && waitsToJoin;
-    return findNode(this.#known.configuration, listed.found.id) === undefined;
+    return this.#own.clusterId === null && (clusterId !== null || this.#options.start?.type === "join");
+  }
+
+  #unlistedOpenSlots(): string[] {
+    return (this.#known.configuration?.slots ?? [])
+      .filter(({ id }) => id === null)
+      .map(({ address }) => this.#known.asDialled(address))
+      .filter((address) => this.#list.at(address) === undefined);
+  }
+
+  #allPeers(): string[] {
+    return [...this.#known.peers(), ...this.#list.summary.others].map(({ address }) => address);
+  }
+
+  #unrecordedMembers(): string[] {
+    if (this.#own.clusterId === null || this.#trustsLog) return [];
+    return this.#unrecorded
+      .filter(({ id }) => !this.#known.hasSuccessor(id))
+      .flatMap(({ id }) => this.#known.addressOf(id) ?? []);
   }
 
   /** Whether the peer at this address is identified, but has not yet reported the cluster size that this node expects. */
@@ -94,12 +116,9 @@ export class Discovery {
     // help.
     if (this.#options.start?.type === "auto-join" && this.#bootstrap.plan?.action !== "found") return false;
     const listed = this.#list.at(address);
-    return (
-      listed !== undefined &&
-      listed.found !== null &&
-      listed.problem === null &&
-      !this.#bootstrap.countsSameSize(listed)
-    );
+    if (listed === undefined) return false;
+    const { node, refusal } = listed.state;
+    return node !== null && refusal === null && !this.#bootstrap.countsSameSize(listed);
   }
 
   /**
@@ -113,7 +132,7 @@ export class Discovery {
 
   /** Whether the peer list is still unusable because some address has not been tried. Such an address is contacted at once. */
   get isDiscovering(): boolean {
-    return this.#bootstrap.isNeeded && !this.#list.isAllTried && this.outside === null;
+    return this.#bootstrap.isNeeded && !this.#list.summary.isAllTried && this.outside === null;
   }
 
   /**
@@ -121,24 +140,21 @@ export class Discovery {
    * null.
    */
   get outside(): PeerRefusal | null {
-    if (!this.#bootstrap.isNeeded) return null;
-    return this.#list.all.find(hasNoSlot)?.problem ?? null;
+    const { noSlot } = this.#list.summary;
+    return noSlot !== null && this.#bootstrap.isNeeded ? noSlot : null;
   }
 
   /** Whether this node or the peer at `address` has no voter slot in the other's cluster. If so, the address is not retried. */
   hasNoSlotAt(address: string): boolean {
-    return this.outside !== null || hasNoSlot(this.#list.at(address));
-  }
-
-  /** See `MovedPeers.beginProbe`. */
-  beginProbe(address: string): () => void {
-    return this.#known.moved.beginProbe(address);
+    const listed = this.#list.at(address);
+    return this.outside !== null || (listed !== undefined && hasNoSlot(listed));
   }
 
   /** Records that no node responded at `address`. `asked` is the value of `discoveries` when the RPC began. */
   recordNoAnswer(address: string, asked = this.#discoveries): void {
     const listed = this.#list.at(address);
-    if (listed && (asked === this.#discoveries || !this.#bootstrap.isNeeded)) listed.tried = true;
+    if (listed && (asked === this.#discoveries || !this.#bootstrap.isNeeded))
+      this.#list.recordAttempt(listed);
   }
 
   /** Records that a peer was identified at a listed address for the first time. */
@@ -151,10 +167,7 @@ export class Discovery {
   /** Records that the node at `address` rejected this node. `clusterId` is that node's cluster, if known. */
   recordRefusedBy(address: string, refusal: PeerRefusal, clusterId?: string | null): void {
     const listed = this.#list.at(address);
-    if (!listed) return;
-    listed.tried = true;
-    listed.problem = refusal;
-    listed.clusterId = clusterId ?? listed.clusterId;
+    if (listed) this.#list.recordRefusal(listed, refusal, clusterId);
   }
 
   /** Sets whether this node has recorded the current incarnation of the data directory `storeId`. */
@@ -173,13 +186,6 @@ export class Discovery {
     this.#unrecorded = members.filter(
       ({ id, storeId }) => id !== this.#options.id && !this.#recorded.has(storeId),
     );
+    this.#options.onChange?.();
   }
-}
-
-/**
- * Whether contacting this address showed that one of the two nodes has no voter slot in the other's cluster. Addresses from
- * leader hints are ignored, because another cluster may have taken over a dead member's address.
- */
-function hasNoSlot(listed: ListedAddress | undefined): boolean {
-  return listed?.problem?.code === NOT_A_MEMBER && !listed.isHint;
 }

@@ -1,24 +1,27 @@
 import type { Introduction } from "../../peers/wire/exchange.ts";
 import { isDurableObjectAddress } from "../../protocol/durable-object-base.ts";
 import { httpsAddress } from "../../protocol/https-address.ts";
-import { findNode, generationOf, hasNode, nodesOf } from "../../raft/configuration.ts";
+import { generationOf, hasNode, nodesOf } from "../../raft/configuration.ts";
 import { members } from "../../raft/quorum.ts";
 import type { Configuration, Member, NodeId } from "../../raft/types.ts";
 import { PeerReports } from "../identity/peer-reports.ts";
 import type { SelfOptions } from "../identity/self-introduction.ts";
 import type { NodeOptions } from "../node-options.ts";
+import type { ContactStore } from "./address-clues.ts";
+import { AddressClues } from "./address-clues.ts";
 import { announcedAddress } from "./announced-address.ts";
 import { asSeenFrom } from "./durable-object-addresses.ts";
-import type { ContactStore } from "./moved-peers.ts";
 import { MovedPeers } from "./moved-peers.ts";
 import type { ListedAddress } from "./peer-list.ts";
-import { PeerList } from "./peer-list.ts";
+import { idAt, PeerList } from "./peer-list.ts";
 
 export interface KnownPeersOptions
   extends Pick<SelfOptions, "id" | "storeId" | "advertise">,
     Pick<NodeOptions, "peers" | "start" | "tlsOnly"> {
   /** Without it, contacts are kept only in memory. */
   readonly contactStore?: ContactStore | undefined;
+  /** Called when an entry of the peer list or the state of a moved member has changed. */
+  readonly onChange?: () => void;
 }
 
 const MAX_NEWCOMERS = 32;
@@ -26,10 +29,13 @@ const MAX_NEWCOMERS = 32;
 /** Maps nodes to addresses, using the peer list, the log and incoming RPCs. `PeerDirectory` keeps it up to date. */
 export class KnownPeers {
   readonly reports = new PeerReports();
+  readonly clues: AddressClues;
   readonly moved: MovedPeers;
   readonly list: PeerList;
   /** The newest configuration in the log. */
   configuration: Configuration | null = null;
+  /** The voters and learners of that configuration. */
+  inLog: ReadonlyMap<NodeId, Member> = new Map();
   /** Nodes of this cluster that have sent an RPC but are not in this node's log yet. */
   readonly #newcomers = new Map<NodeId, Member>();
   /** New members that have taken over a node id which this node's log still assigns to the earlier member. */
@@ -38,12 +44,12 @@ export class KnownPeers {
 
   constructor(options: KnownPeersOptions) {
     this.#options = options;
-    this.moved = new MovedPeers(this, options.tlsOnly, options.contactStore);
-    this.list = new PeerList({
-      ...options,
-      advertise: options.advertise && this.asDialled(options.advertise),
-      peers: options.peers.map(({ id, address }) => ({ id, address: this.asDialled(address) })),
-    });
+    const { onChange = () => undefined } = options;
+    const advertise = options.advertise && this.asDialled(options.advertise);
+    const peers = options.peers.map(({ id, address }) => ({ id, address: this.asDialled(address) }));
+    this.clues = new AddressClues(this, options.tlsOnly, options.contactStore);
+    this.moved = new MovedPeers(this, this.clues, onChange);
+    this.list = new PeerList({ ...options, advertise, peers }, onChange);
   }
 
   /** Returns the address as this node dials it: with https:// if only TLS is allowed. */
@@ -55,8 +61,10 @@ export class KnownPeers {
   setConfiguration(configuration: Configuration | null): void {
     const before = this.configuration;
     this.configuration = configuration;
+    const nodes = configuration === null ? [] : nodesOf(configuration);
+    this.inLog = new Map(nodes.map((member) => [member.id, member]));
     if (configuration === null) return;
-    for (const member of nodesOf(configuration)) {
+    for (const member of nodes) {
       const { id, storeId } = member;
       const generation = generationOf(configuration, id);
       const successor = this.#successors.get(id);
@@ -67,7 +75,7 @@ export class KnownPeers {
       }
       if (this.reports.get(id)?.storeId !== this.storeIdOf(id)) this.reports.delete(id);
     }
-    this.moved.recordConfiguration();
+    this.clues.recordConfiguration();
   }
 
   /** Forgets a member whose removal is committed, unless its id has already passed to another data directory. */
@@ -98,7 +106,7 @@ export class KnownPeers {
   /** Returns the generation of the log's current member with this id, or of the last one if it was removed. */
   #generationInLog(id: NodeId): number {
     if (this.configuration === null) return 0;
-    return generationOf(this.configuration, id) - (this.#inLog(id) === undefined ? 1 : 0);
+    return generationOf(this.configuration, id) - (this.inLog.has(id) ? 0 : 1);
   }
 
   /** Whether messages under this id come from a later member than the one in this node's log. */
@@ -119,18 +127,23 @@ export class KnownPeers {
 
   /** The address from the peer list or the log, even if the member was found elsewhere. */
   usualAddressOf(id: NodeId): string | null {
-    const member = this.#inLog(id) ?? this.#newcomers.get(id);
+    const member = this.inLog.get(id) ?? this.#newcomers.get(id);
     const stored = member && this.#withoutPlaceholder(member.address);
-    const found = this.list.all.filter((one) => !one.isSelf && one.found?.id === id && one.problem === null);
-    // Skip shared addresses, such as a load balancer or a Cloudflare Worker's root URL, because they may lead to another
-    // member the next time.
-    const listed = found.find(({ address, isShared }) => !isShared && stored !== `${address}/${id}`);
-    if (listed) return listed.address;
-    const expected = this.list.all.find((one) => one.expectedId === id && one.problem === null);
+    let shared: string | null = null;
+    for (const { address, state, isShared } of this.list.summary.byNodeId.get(id) ?? []) {
+      if (state.type !== "identified") continue;
+      // A load balancer or a Cloudflare Worker's root URL is the last resort, because it may lead to another member the next
+      // time.
+      if (!isShared && stored !== `${address}/${id}`) return address;
+      shared ??= address;
+    }
+    const expected = this.list.all.find(
+      ({ expectedId, state }) => expectedId === id && state.refusal === null,
+    );
     // The peer list may predate a member that has reused the id. The listed address is then used only after that member has
     // responded there.
     if (expected && !(member && this.wasRemoved(id))) return expected.address;
-    if (stored === undefined) return found[0]?.address ?? null;
+    if (stored === undefined) return shared;
     // The addresses of `--join` are only a way into the cluster, and may be gone by now.
     const remembered =
       this.#options.start?.type === "join"
@@ -143,21 +156,22 @@ export class KnownPeers {
    * Whether a listed address that does not lead to the member now has led to it before, perhaps before a restart. It may
    * belong to a proxy that is down, which the stored address would bypass.
    */
-  #isRememberedAt(id: NodeId, { address, found, expectedId, isSelf, isShared }: ListedAddress): boolean {
-    if (isSelf || isShared || (found?.id ?? expectedId ?? id) !== id) return false;
-    return this.storedAddressOf(id) !== `${address}/${id}` && this.moved.isStillAt(id, address);
+  #isRememberedAt(id: NodeId, listed: ListedAddress): boolean {
+    const { address, state, isShared } = listed;
+    if (state.type === "self" || isShared || (idAt(listed) ?? id) !== id) return false;
+    return this.storedAddressOf(id) !== `${address}/${id}` && this.clues.isStillAt(id, address);
   }
 
   /** Whether `address` is the member's usual one only because its listed address has a problem, such as another node there. */
   standsInForListed(id: NodeId, address: string): boolean {
     return this.list.all.some(
-      (one) => one.expectedId === id && one.problem !== null && one.address !== address,
+      (one) => one.expectedId === id && one.state.refusal !== null && one.address !== address,
     );
   }
 
   /** The member's address in the log, as this node dials it. Null if there is none, or only a placeholder. */
   storedAddressOf(id: NodeId): string | null {
-    const address = this.#inLog(id)?.address;
+    const address = this.inLog.get(id)?.address;
     return address === undefined || isDurableObjectAddress(address) ? null : this.asDialled(address);
   }
 
@@ -167,7 +181,7 @@ export class KnownPeers {
    * new announcement the log's address is not used, because it may bypass a proxy.
    */
   untriedStoredAddressOf(id: NodeId): string | null {
-    const member = this.#inLog(id);
+    const member = this.inLog.get(id);
     const announced = this.moved.nextAddressOf(id);
     if (member === undefined || announced === null) return null;
     const stored = this.asDialled(this.#withoutPlaceholder(member.address));
@@ -180,11 +194,12 @@ export class KnownPeers {
    */
   #withoutPlaceholder(address: string): string {
     if (!isDurableObjectAddress(address)) return address;
-    const via = this.list.others.find(
-      ({ expectedId, found }) =>
-        expectedId === null && found && isDurableObjectAddress(this.#inLog(found.id)?.address ?? ""),
-    );
-    return via ? asSeenFrom(via.address, via.found!.id, address) : address;
+    for (const { address: via, expectedId, state } of this.list.summary.others) {
+      if (expectedId !== null || state.node === null) continue;
+      const { id } = state.node;
+      if (isDurableObjectAddress(this.inLog.get(id)?.address ?? "")) return asSeenFrom(via, id, address);
+    }
+    return address;
   }
 
   /** Whether a member with this id was removed. */
@@ -194,7 +209,10 @@ export class KnownPeers {
 
   storeIdOf(id: NodeId): string | null {
     const known =
-      this.#successors.get(id) ?? this.#inLog(id) ?? this.list.foundAs(id) ?? this.#newcomers.get(id);
+      this.#successors.get(id) ??
+      this.inLog.get(id) ??
+      this.list.summary.byNodeId.get(id)?.[0]?.state.node ??
+      this.#newcomers.get(id);
     return known?.storeId ?? null;
   }
 
@@ -203,17 +221,12 @@ export class KnownPeers {
     return this.storeIdOf(id) === storeId;
   }
 
-  /** The member or learner of this id in the log's configuration. */
-  #inLog(id: NodeId): Member | undefined {
-    return this.configuration === null ? undefined : findNode(this.configuration, id);
-  }
-
   /**
    * Whether the node joined the cluster with this address. The peer list or an earlier discovery may associate the address
    * with another node, because a machine with a new disk returns as a new node.
    */
   isStoredAddress({ id, storeId }: Introduction, address: string): boolean {
-    const member = this.#inLog(id) ?? this.#newcomers.get(id);
+    const member = this.inLog.get(id) ?? this.#newcomers.get(id);
     return member?.storeId === storeId && this.asDialled(member.address) === address;
   }
 
@@ -235,19 +248,15 @@ export class KnownPeers {
   /** Whether an entry of the peer list names this id, or has answered with it. */
   isInPeerList(id: NodeId): boolean {
     return this.list.all.some(
-      ({ expectedId, found, isHint }) => !isHint && (expectedId === id || found?.id === id),
+      ({ expectedId, state, isHint }) => !isHint && (expectedId === id || state.node?.id === id),
     );
   }
 
   /** Returns the id and address of every other node of the cluster. The id is null for a node that is not identified yet. */
   peers(): { readonly id: NodeId | null; readonly address: string }[] {
     const { id: self } = this.#options;
-    if (this.configuration === null) {
-      return this.list.others.map(({ address, found, expectedId }) => ({
-        id: found?.id ?? expectedId,
-        address,
-      }));
-    }
+    if (this.configuration === null)
+      return this.list.summary.others.map((listed) => ({ id: idAt(listed), address: listed.address }));
     return [...this.configuration.slots, ...(this.configuration.learners ?? [])]
       .filter(({ id }) => id !== self)
       .map(({ id, address }) => ({
@@ -261,6 +270,6 @@ export class KnownPeers {
   }
 
   clusterSize(): number {
-    return this.configuration?.slots.length ?? this.list.size;
+    return this.configuration?.slots.length ?? this.list.summary.size;
   }
 }

@@ -16,11 +16,13 @@ import type { PeerDirectory } from "./peer-directory.ts";
  * verified first.
  */
 
-interface AddressParts {
+export interface AddressParts {
+  readonly directory: PeerDirectory;
   readonly id: NodeId;
   readonly log: LogStore;
   readonly options: NodeOptions;
   readonly raft: RaftReader;
+  readonly rpc: { readonly probe: AddressProbe };
   readonly turns: Turns;
 }
 
@@ -32,7 +34,7 @@ export type MemberAddress = Pick<Member, "id" | "address">;
  * Checks that the node with `storeId` responds at `address`. Resolves with null if it does, and otherwise with the problem,
  * worded to follow the address in a sentence.
  */
-export type AddressProbe = (address: string, storeId: string) => Promise<string | null>;
+type AddressProbe = (address: string, storeId: string) => Promise<string | null>;
 
 /** Returns the possible addresses of a joining node, best first. `from` is the IP address that its RPC came from. */
 export function candidatesOf(
@@ -54,9 +56,7 @@ export function candidatesOf(
  */
 export async function correctionsFor(
   dialled: string,
-  { id, raft, log, options }: AddressParts,
-  directory: PeerDirectory,
-  probe: AddressProbe,
+  { directory, id, log, options, raft, rpc }: AddressParts,
 ): Promise<MemberAddress[]> {
   const nodes = nodesOf(raft.configuration!);
   const reachedAt = baseUrlOf(directory.known.asDialled(dialled));
@@ -75,7 +75,7 @@ export async function correctionsFor(
   // The stored address may be the client port, because an earlier release stored `--advertise` even in that case.
   const isForClients = stored === options.advertise && stored !== likely;
   if (nodes.length > 1 && !isTooLocal(stored) && !isForClients) return [];
-  const answers = !isTooLocal(likely) && (await probe(likely, log.storeId)) === null;
+  const answers = !isTooLocal(likely) && (await rpc.probe(likely, log.storeId)) === null;
   return [{ id, address: answers ? likely : reachedAt }];
 }
 
@@ -102,8 +102,6 @@ interface AddressCheck extends MemberAddress {
  */
 export class OutdatedAddresses {
   readonly #parts: AddressParts;
-  readonly #directory: PeerDirectory;
-  readonly #probe: AddressProbe;
   #checks: AddressCheck[] = [];
   #checkAt = 0;
   #inDoubt: { readonly configurationIndex: LogIndex; attempts: number } = {
@@ -111,10 +109,13 @@ export class OutdatedAddresses {
     attempts: 0,
   };
 
-  constructor(parts: AddressParts, directory: PeerDirectory, probe: AddressProbe) {
+  constructor(parts: AddressParts) {
     this.#parts = parts;
-    this.#directory = directory;
-    this.#probe = probe;
+  }
+
+  /** Whether no stored address is suspected. */
+  get isSettled(): boolean {
+    return this.#checks.every(({ state }) => state === "valid");
   }
 
   /**
@@ -136,7 +137,7 @@ export class OutdatedAddresses {
     }
     const storedFor = (id: NodeId) => findNode(configuration, id)?.address;
     const found =
-      this.#directory.known.moved.found.find(({ id, address }) =>
+      this.#parts.directory.known.moved.found.find(({ id, address }) =>
         mayReplace(storedFor(id) ?? address, address),
       ) ??
       this.#checks.find(
@@ -147,7 +148,7 @@ export class OutdatedAddresses {
 
   #check({ id, storeId, address: stored }: Member): AddressCheck | null {
     const address = this.#reachedAsAnnounced(id);
-    if (address === null || !mayReplace(this.#directory.known.asDialled(stored), address)) return null;
+    if (address === null || !mayReplace(this.#parts.directory.known.asDialled(stored), address)) return null;
     const known = this.#checks.find(
       (one) => one.id === id && one.stored === stored && one.address === address,
     );
@@ -159,8 +160,8 @@ export class OutdatedAddresses {
   async #try(check: AddressCheck, storeId: string): Promise<void> {
     check.state = "probing";
     if (isInDoubt(check)) this.#inDoubt.attempts++;
-    const leads = async (to: string) =>
-      (await this.#probe(this.#directory.known.asDialled(to), storeId)) === null;
+    const { directory, rpc } = this.#parts;
+    const leads = async (to: string) => (await rpc.probe(directory.known.asDialled(to), storeId)) === null;
     const isValid = await leads(check.stored);
     check.failures = !isValid && (await leads(check.address)) ? (check.failures ?? 0) + 1 : 0;
     check.state = isValid ? "valid" : "open";
@@ -171,10 +172,10 @@ export class OutdatedAddresses {
    * other address may belong to a proxy between two members.
    */
   #reachedAsAnnounced(id: NodeId): string | null {
-    const directory = this.#directory;
+    const { directory } = this.#parts;
     if (id !== this.#parts.id) {
       const address = directory.known.addressOf(id);
-      return address === directory.known.moved.announcedBy(id) ? address : null;
+      return address === directory.known.clues.announcedBy(id) ? address : null;
     }
     const text = this.#parts.options.announcedAddress?.();
     const address = directory.dialledAt && baseUrlOf(directory.known.asDialled(directory.dialledAt));

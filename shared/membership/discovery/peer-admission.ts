@@ -3,8 +3,7 @@ import type { NodeId } from "../../raft/types.ts";
 import type { RaftReader } from "../../replica/core.ts";
 import type { Lifecycle } from "../../replica/hibernation.ts";
 import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
-import type { Clock, TransportReply } from "../../replica/ports.ts";
-import type { Turns } from "../../replica/turns.ts";
+import type { TransportReply } from "../../replica/ports.ts";
 import type { RpcVerdict } from "../admission/checks.ts";
 import {
   checkHistory,
@@ -20,18 +19,22 @@ import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import { expectedIdRefusal, REMOVED, refusalBy } from "../identity/peer-refusals.ts";
 import type { RollbackDetector } from "../identity/rollback-detector.ts";
 import type { NodeOptions } from "../node-options.ts";
+import type { Dialing } from "./dialing.ts";
 import type { JoinRequests } from "./join-requests.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
-import { DiscoveryWaker } from "./waking.ts";
+import type { Waker } from "./waking.ts";
 
 interface AdmissionParts {
-  readonly clock: Clock;
+  readonly dialing: Dialing;
+  readonly directory: PeerDirectory;
   readonly id: NodeId;
+  readonly joinRequests: JoinRequests;
   readonly lifecycle: Lifecycle;
   readonly options: NodeOptions;
   readonly raft: RaftReader;
   readonly reporter: NodeReporter;
-  readonly turns: Turns;
+  readonly rollbackDetector: RollbackDetector;
+  readonly waker: Waker;
 }
 
 /** The decision on an incoming RPC, with the addresses of other members (`hint`) if the sender may need them. */
@@ -47,23 +50,11 @@ export class PeerAdmission {
   readonly #parts: AdmissionParts;
   readonly #directory: PeerDirectory;
   readonly #detector: RollbackDetector;
-  readonly #joinRequests: Pick<JoinRequests, "consider">;
-  readonly #dialSoon: () => void;
-  readonly #waker = new DiscoveryWaker();
 
-  /** `dialSoon`: see `Dialing.askSoon`. */
-  constructor(
-    parts: AdmissionParts,
-    directory: PeerDirectory,
-    detector: RollbackDetector,
-    joinRequests: Pick<JoinRequests, "consider">,
-    dialSoon: () => void,
-  ) {
+  constructor(parts: AdmissionParts) {
     this.#parts = parts;
-    this.#directory = directory;
-    this.#detector = detector;
-    this.#joinRequests = joinRequests;
-    this.#dialSoon = dialSoon;
+    this.#directory = parts.directory;
+    this.#detector = parts.rollbackDetector;
   }
 
   /**
@@ -86,16 +77,17 @@ export class PeerAdmission {
       return this.#act(rpc, { type: "refuse", refusal });
     }
     if (rpc.part !== undefined) return null;
-    const { refused, leaderAt } = this.#joinRequests.consider(rpc, from);
-    const verdict = this.#act(rpc, checkMembership(rpc, self, refused) ?? this.#admitMessages(rpc, from));
-    if (leaderAt !== undefined) return { ...verdict, hint: { leaderAt } };
+    const join = this.#parts.joinRequests.answer(rpc, from);
+    const joinRefusal = join.type === "refuse" ? join.refusal : null;
+    const verdict = this.#act(rpc, checkMembership(rpc, self, joinRefusal) ?? this.#admitMessages(rpc, from));
+    if (join.type === "redirect") return { ...verdict, hint: { leaderAt: join.leaderAt } };
     const mayLackLeader = rpc.messages.length === 0 || rpc.messages[0]!.type === "RequestVote";
     if (!mayLackLeader || !this.#directory.known.isIdentified(rpc)) return verdict;
     return this.#withSightings(this.#withLeader(verdict, rpc), rpc.id);
   }
 
   #withSightings(verdict: VerdictWithHint, sender: NodeId): VerdictWithHint {
-    const sightings = this.#directory.known.moved.sightingsFor(sender);
+    const sightings = this.#directory.known.clues.sightingsFor(sender);
     return sightings.length === 0 ? verdict : { ...verdict, hint: { ...verdict.hint, sightings } };
   }
 
@@ -108,7 +100,7 @@ export class PeerAdmission {
     const { known } = this.#directory;
     const leaderId = this.#parts.raft.leader;
     if (leaderId === null || leaderId === sender || leaderId === this.#parts.id) return verdict;
-    const announced = known.moved.announcedBy(sender);
+    const announced = known.clues.announcedBy(sender);
     const leaderAt = known.storedAddressOf(leaderId);
     if (leaderAt === null) return verdict;
     const hasMoved = announced !== null && announced !== known.storedAddressOf(sender);
@@ -127,9 +119,8 @@ export class PeerAdmission {
     directory.recordIntroduction(rpc);
     directory.recordRpc(rpc, rpc.to, from);
     const self = directory.admissionFacts(rpc);
-    const { configuration } = self;
-    if (rpc.messages.length === 0) this.#waker.wakeFor(this.#parts, directory, rpc);
-    const isTrusted = this.#parts.lifecycle.keepsIncarnation && isInConfiguration(rpc, configuration);
+    if (rpc.messages.length === 0) this.#parts.waker.wakeForDiscovery(rpc);
+    const isTrusted = this.#parts.lifecycle.keepsIncarnation && isInConfiguration(rpc, self.configuration);
     return checkSender(rpc, self) ?? checkIncarnation(rpc, self, this.#detector.examine(rpc, isTrusted));
   }
 
@@ -140,7 +131,8 @@ export class PeerAdmission {
     else if (verdict.type === "introduce") {
       if (verdict.reason === "new-incarnation")
         this.#directory.discovery.setIncarnationKnown(rpc.storeId, false);
-      if (verdict.reason === "new-incarnation" || verdict.reason === "sender-not-accepted") this.#dialSoon();
+      if (verdict.reason === "new-incarnation" || verdict.reason === "sender-not-accepted")
+        this.#parts.dialing.askSoon();
     }
     return verdict;
   }
@@ -175,7 +167,7 @@ export class PeerAdmission {
     }
     if (response.leaderAt !== undefined) directory.recordLeaderAt(response.leaderAt);
     if (id === this.#parts.id || !directory.known.isIdentified(response)) return "no-peer";
-    if (directory.known.usualAddressOf(id) === address || directory.known.isStoredAddress(response, address))
+    if (directory.known.isStoredAddress(response, address) || directory.known.usualAddressOf(id) === address)
       detector.recordAtUsualAddress(response);
     const copyRefusal = checkHistory(response, detector.compare(response));
     if (copyRefusal !== null) {
@@ -187,8 +179,8 @@ export class PeerAdmission {
     else detector.recordAnswer(response, rpc);
     if (!detector.isKnownIncarnation(response)) return "drop";
     directory.discovery.setIncarnationKnown(storeId, true);
-    if (response.storedLeader) directory.known.moved.recordReport(response.storedLeader);
-    if (response.sightings) directory.known.moved.recordSightings(id, response.sightings);
+    if (response.storedLeader) directory.known.clues.recordReport(response.storedLeader);
+    if (response.sightings) directory.known.clues.recordSightings(id, response.sightings);
     if (response.denied && rpc.asksFor !== undefined) detector.recordClone(storeId, rpc.asksFor);
     return "deliver";
   }

@@ -1,5 +1,4 @@
 import type { Introduction } from "../../peers/wire/exchange.ts";
-import { nodesOf } from "../../raft/configuration.ts";
 import type { Configuration } from "../../raft/types.ts";
 import type { NodeMessage } from "../../replica/messages.ts";
 import type { AdmissionFacts } from "../admission/checks.ts";
@@ -31,7 +30,7 @@ export interface ClaimedIdentity {
   readonly storeId: string;
 }
 
-export interface DirectoryOptions extends SelfOptions, KnownPeersOptions, DiscoveryOptions {}
+export type DirectoryOptions = Omit<SelfOptions & KnownPeersOptions & DiscoveryOptions, "onChange">;
 
 /**
  * What this node knows of itself and of its peers. The directory keeps its parts up to date, from the log and from the
@@ -46,6 +45,8 @@ export class PeerDirectory {
   readonly problems: PeerListProblems;
   readonly own: OwnMembership;
   readonly versions: MemberVersions;
+  /** Called when a peer's RPC or response, or the lack of one, may have changed `Discovery.addressesToAsk`. */
+  onChange: () => void = () => undefined;
   /** The address to which a member last sent an RPC for this node. */
   dialledAt: string | null = null;
   /** The leader's address, as a peer last reported it. This node's log lacks it if the leader joined while this node was away. */
@@ -55,13 +56,14 @@ export class PeerDirectory {
   #removedStoreIds = new Set<string>();
 
   constructor(options: DirectoryOptions) {
+    const onChange = () => this.onChange();
     this.#options = options;
     this.#self = new SelfIntroduction(options);
-    this.known = new KnownPeers(options);
+    this.known = new KnownPeers({ ...options, onChange });
     this.versions = new MemberVersions(options, this.known.reports);
     this.own = new OwnMembership(options);
     this.bootstrap = new Bootstrap(options, this.known, this.own, this.#self);
-    this.discovery = new Discovery(options, this.known, this.own, this.bootstrap);
+    this.discovery = new Discovery({ ...options, onChange }, this.known, this.own, this.bootstrap);
     this.problems = new PeerListProblems(options.id, this.known, this.own, this.bootstrap, this.discovery);
   }
 
@@ -116,13 +118,13 @@ export class PeerDirectory {
 
   /** Returns the identity that this node sends with every RPC. The same instance is returned until a field changes. */
   introduction(): Introduction {
-    const clusterId = this.clusterId;
+    const { clusterId, joinRequest, generation } = this.own;
     return this.#self.make(
       this.versions.inForce,
       clusterId,
       clusterId === null ? this.#size() : undefined,
-      clusterId === null || this.own.mustAskAgain || this.own.isReusingId ? this.own.joins : undefined,
-      this.own.generation ?? 0,
+      joinRequest,
+      generation ?? 0,
     );
   }
 
@@ -134,7 +136,7 @@ export class PeerDirectory {
     const { known } = this;
     this.recordGeneration(other);
     const listed = known.list.at(address);
-    if (listed) listed.tried = true;
+    if (listed) known.list.recordAttempt(listed);
 
     // The peer list may still identify a removed member, which must stay forgotten.
     const wasIdentified = known.isIdentified(other) && !this.#removedStoreIds.has(other.storeId);
@@ -162,10 +164,12 @@ export class PeerDirectory {
   #checkAnswer(address: string, other: Introduction): PeerRefusal | null {
     const { known } = this;
     const mismatch = known.isStoredAddress(other, address) ? null : known.list.refusalOf(address, other);
-    const refusal = mismatch ?? this.refusalOf(other, address);
+    if (mismatch !== null) return mismatch;
+    const facts = this.admissionFacts(other);
+    const refusal = checkIdentity(other, facts, address);
     // Under auto-join, a node without a voter slot asks to join after its next survey of the peers.
     if (refusal !== null || this.#options.start?.type === "auto-join") return refusal;
-    return checkSlot(other, this.admissionFacts(other), address);
+    return checkSlot(other, facts, address);
   }
 
   /**
@@ -173,7 +177,7 @@ export class PeerDirectory {
    * checked. `from` is the sender's IP address.
    */
   recordGeneration(other: Introduction, from?: string): void {
-    if (other.clusterId !== null && (this.clusterId ?? other.clusterId) === other.clusterId)
+    if (other.clusterId !== null && (this.own.clusterId ?? other.clusterId) === other.clusterId)
       this.known.recordSuccessor(other, from);
   }
 
@@ -187,8 +191,8 @@ export class PeerDirectory {
       configuration: known.configuration,
       removedStoreIds: this.#removedStoreIds,
       size: this.#size(),
-      hasTriedAllAddresses: known.list.isAllTried,
-      listsOneNodeTwice: known.list.hasDuplicate,
+      hasTriedAllAddresses: known.list.summary.isAllTried,
+      listsOneNodeTwice: known.list.summary.hasDuplicate,
       isCommittedMember: own.isCommittedMember,
       isJoiner: own.isJoiner,
       isReusingId: own.isReusingId,
@@ -210,8 +214,7 @@ export class PeerDirectory {
 
   #storedAddresses(): string[] {
     const { known } = this;
-    const members = known.configuration === null ? [] : nodesOf(known.configuration);
-    return members.map(({ address }) => known.asDialled(address));
+    return Array.from(known.inLog.values(), ({ address }) => known.asDialled(address));
   }
 
   #storesReportedLeader(): boolean {
@@ -220,7 +223,7 @@ export class PeerDirectory {
 
   /** Returns whether the identity is that of a member of this cluster, or of a removed one. Null if it is neither. */
   standingOf({ clusterId, id, storeId }: ClaimedIdentity): "member" | "removed" | null {
-    if (clusterId !== (this.clusterId ?? this.known.configuration?.clusterId)) return null;
+    if (clusterId !== (this.own.clusterId ?? this.known.configuration?.clusterId)) return null;
     if (this.#removedStoreIds.has(storeId)) return "removed";
     return this.known.storeIdOf(id) === storeId ? "member" : null;
   }
@@ -242,7 +245,7 @@ export class PeerDirectory {
     const hasChanged = configuration?.learners !== undefined || configuration?.removed !== undefined;
     const isUnlisted = this.#options.start?.type === "join" || this.bootstrap.plan?.isListed === false;
     if (hasChanged || isUnlisted) return undefined;
-    return configuration?.slots.length ?? (list.isAllTried ? list.size : undefined);
+    return configuration?.slots.length ?? (list.summary.isAllTried ? list.summary.size : undefined);
   }
 
   /**
@@ -251,7 +254,7 @@ export class PeerDirectory {
    */
   recordIntroduction(other: Introduction): void {
     if (this.known.isIdentified(other)) this.known.reports.record(other);
-    if (this.clusterId !== null || other.clusterId === null) return;
+    if (this.own.clusterId !== null || other.clusterId === null) return;
     if (this.known.configuration?.clusterId === other.clusterId) this.own.clusterId = other.clusterId;
   }
 
@@ -260,35 +263,34 @@ export class PeerDirectory {
    * is identified.
    */
   recordRpc(other: Introduction, dialled: string, from?: string): void {
-    const isOurs = this.clusterId !== null && other.clusterId === this.clusterId;
-    // This node or the sender may be a member that does not know its cluster id yet.
-    const isMember = isInConfiguration(other, this.known.configuration);
-    const isUnbound =
-      this.clusterId === null ? other.clusterId !== null || isMember : other.joins && isMember;
-    if ((isOurs || isUnbound) && this.known.isIdentified(other)) this.known.moved.recordRpc(other, from);
+    const { known, own } = this;
+    const isOurs = own.clusterId !== null && other.clusterId === own.clusterId;
+    if ((isOurs || this.#mayLackClusterId(other)) && known.isIdentified(other))
+      known.clues.recordRpc(other, from);
     else {
-      this.known.moved.recordSource(other, from);
-      if (isOurs) this.known.recordNewcomer(other, from);
+      known.clues.recordSource(other, from);
+      if (isOurs) known.recordNewcomer(other, from);
     }
     if (isOurs) this.dialledAt = dialled;
-    const listed = this.known.list.all.find(
-      ({ found }) => found?.id === other.id && found.storeId === other.storeId,
-    );
-    if (listed) {
-      listed.size = other.size;
-      listed.clusterId = other.clusterId;
-    }
+    known.list.recordRpc(other);
     this.#self.recordDialled(
       other.id,
       dialled,
-      () => this.acceptsMessagesOf(other) && this.known.isIdentified(other),
+      () => this.acceptsMessagesOf(other) && known.isIdentified(other),
     );
+  }
+
+  /** Whether this node or the sender may be a member that does not know its cluster id yet. */
+  #mayLackClusterId(sender: Introduction): boolean {
+    const isMember = isInConfiguration(sender, this.known.configuration);
+    if (this.own.clusterId === null) return isMember || sender.clusterId !== null;
+    return isMember && sender.joins !== undefined;
   }
 
   /** Records the reported address of the leader. A node that asks to join sends its request there. */
   recordLeaderAt(address: string): void {
     this.#reportedLeaderAt = this.known.asDialled(address);
-    if (this.clusterId === null || this.own.mustAskAgain) this.known.list.add(this.known.asDialled(address));
+    if (this.own.clusterId === null || this.own.mustAskAgain) this.known.list.addHint(this.#reportedLeaderAt);
   }
 
   /**
@@ -298,7 +300,7 @@ export class PeerDirectory {
   mayReachCore(message: NodeMessage): boolean {
     if (message.type === "RequestVoteResponse" || message.type === "AppendEntriesResponse")
       return !this.known.hasSuccessor(message.from);
-    if (message.type !== "AppendEntries" || this.clusterId === null) return true;
-    return message.logClusterId === undefined || message.logClusterId === this.clusterId;
+    if (message.type !== "AppendEntries" || this.own.clusterId === null) return true;
+    return message.logClusterId === undefined || message.logClusterId === this.own.clusterId;
   }
 }

@@ -1,4 +1,3 @@
-import { findNode } from "../../raft/configuration.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { OwnMembership } from "../identity/own-membership.ts";
 import { FOREIGN_CLUSTER, NOT_A_MEMBER, onlyItselfRefusal, REMOVED } from "../identity/peer-refusals.ts";
@@ -6,6 +5,7 @@ import type { Bootstrap } from "./bootstrap.ts";
 import type { Discovery } from "./discovery.ts";
 import type { KnownPeers } from "./known-peers.ts";
 import type { ListedAddress } from "./peer-list.ts";
+import { idAt } from "./peer-list.ts";
 
 /** Whether the nodes in the peer list belong to the cluster of this node's data. */
 export type ClusterCheck =
@@ -33,10 +33,10 @@ export class PeerListProblems {
 
   /** Checks whether a joining node was pointed at the wrong cluster. */
   checkCluster(): ClusterCheck {
-    const { list } = this.#known;
-    if (!list.isAllTried) return { verdict: "pending" };
-    const answered = list.others.filter(({ isHint, found, problem }) => !isHint && (found ?? problem));
-    const isForeign = answered.every(({ problem }) => problem?.code === FOREIGN_CLUSTER);
+    const { others, isAllTried } = this.#known.list.summary;
+    if (!isAllTried) return { verdict: "pending" };
+    const answered = others.filter(({ isHint, state }) => !isHint && state.type !== "silent");
+    const isForeign = answered.every(({ state }) => state.refusal?.code === FOREIGN_CLUSTER);
     return isForeign && answered[0]
       ? { verdict: "foreign", address: answered[0].address }
       : { verdict: "passed" };
@@ -50,7 +50,7 @@ export class PeerListProblems {
     // If this node is a member, it does not report peer list entries for which the cluster has no voter slot, because they
     // are harmless.
     const problems = this.#known.list.all.flatMap((one) =>
-      one.problem === null || this.#isOutdated(one) ? [] : one.problem,
+      one.state.refusal === null || this.#isOutdated(one) ? [] : one.state.refusal,
     );
     return (
       (this.#discovery.outside ?? problems.find(({ code }) => code !== NOT_A_MEMBER))?.message ??
@@ -64,11 +64,12 @@ export class PeerListProblems {
     return this.#own.isCommittedMember && (listed.isHint || this.#concernsRemovedMember(listed));
   }
 
-  #concernsRemovedMember({ address, expectedId, found, problem }: ListedAddress): boolean {
-    const id = found?.id ?? expectedId;
+  #concernsRemovedMember(listed: ListedAddress): boolean {
+    const { node, refusal } = listed.state;
+    const id = idAt(listed);
     const wasRemoved = id !== null && this.#known.wasRemoved(id);
     if (wasRemoved && !this.#bootstrap.isMember(id)) return true;
-    switch (problem?.code) {
+    switch (refusal?.code) {
       case REMOVED:
         return true;
       // The address led to an earlier member with this node's id, which had not learned of its removal.
@@ -79,7 +80,7 @@ export class PeerListProblems {
       case "two-ids-at-one-address":
         return wasRemoved;
       case "wrong-store":
-        return wasRemoved && this.#isReusedElsewhere(id, found?.storeId, address);
+        return wasRemoved && this.#isReusedElsewhere(id, node?.storeId, listed.address);
       default:
         return false;
     }
@@ -87,8 +88,9 @@ export class PeerListProblems {
 
   /** Whether `id` now belongs to a member with another data directory, at another address. */
   #isReusedElsewhere(id: NodeId, storeId: string | undefined, address: string): boolean {
-    const { configuration } = this.#known;
-    const later = configuration && findNode(configuration, id);
-    return !!later && later.storeId !== storeId && this.#known.asDialled(later.address) !== address;
+    const later = this.#known.inLog.get(id);
+    return (
+      later !== undefined && later.storeId !== storeId && this.#known.asDialled(later.address) !== address
+    );
   }
 }

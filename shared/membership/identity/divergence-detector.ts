@@ -12,6 +12,7 @@ import type { RaftReader } from "../../replica/core.ts";
 import { areSame, EntryFingerprints, fingerprintOf } from "../../replica/log/entry-fingerprints.ts";
 import type { LogTail } from "../../replica/log/log-tail.ts";
 import type { Fingerprint, Fingerprinted, LogsDiffer, NodeMessage } from "../../replica/messages.ts";
+import type { Outbox } from "../../replica/neighbors.ts";
 import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
 import type { Turns } from "../../replica/turns.ts";
 import type { LogStore } from "../../storage/log-store.ts";
@@ -20,8 +21,10 @@ import type { RollbackDetector } from "./rollback-detector.ts";
 interface DivergenceParts {
   readonly id: NodeId;
   readonly log: LogStore;
+  readonly outbox: Pick<Outbox, "post">;
   readonly raft: RaftReader;
   readonly reporter: NodeReporter;
+  readonly rollbackDetector: RollbackDetector;
   readonly tail: LogTail;
   readonly turns: Turns;
 }
@@ -46,19 +49,13 @@ interface DivergenceParts {
 export class DivergenceDetector {
   readonly #parts: DivergenceParts;
   readonly #rollbackDetector: RollbackDetector;
-  readonly #post: (message: NodeMessage) => void;
   readonly #own: EntryFingerprints;
   /** A mismatch between two logs for which it is not yet decided which member to quarantine. */
   #undecided: { readonly peer: NodeId; readonly index: LogIndex } | null = null;
 
-  constructor(
-    parts: DivergenceParts,
-    rollbackDetector: RollbackDetector,
-    post: (message: NodeMessage) => void,
-  ) {
+  constructor(parts: DivergenceParts) {
     this.#parts = parts;
-    this.#rollbackDetector = rollbackDetector;
-    this.#post = post;
+    this.#rollbackDetector = parts.rollbackDetector;
     this.#own = new EntryFingerprints(parts);
   }
 
@@ -127,7 +124,7 @@ export class DivergenceDetector {
     if (index <= leaderCommit) this.#recordDivergence(from, index);
     else {
       this.#undecided = { peer: from, index };
-      this.#post({ type: "LogsDiffer", from: id, to: from, term, index });
+      this.#parts.outbox.post({ type: "LogsDiffer", from: id, to: from, term, index }, false);
     }
     return null;
   }
@@ -208,17 +205,11 @@ export class DivergenceDetector {
   }
 
   #decide(follower: NodeId, index: LogIndex): void {
-    const { raft, id } = this.#parts;
-    if (index <= raft.commitIndex)
-      this.#post({
-        type: "LogsDiffer",
-        from: id,
-        to: follower,
-        term: raft.term,
-        index,
-        fingerprint: this.#own.at(index),
-      });
-    else if (index > raft.leadsFrom) this.#rollbackDetector.recordLostEntry(follower, index);
+    const { id, outbox, raft } = this.#parts;
+    if (index <= raft.commitIndex) {
+      const fingerprint = this.#own.at(index);
+      outbox.post({ type: "LogsDiffer", from: id, to: follower, term: raft.term, index, fingerprint }, false);
+    } else if (index > raft.leadsFrom) this.#rollbackDetector.recordLostEntry(follower, index);
     else this.#undecided = { peer: follower, index };
   }
 

@@ -173,6 +173,13 @@ export class MemberVersions {
       this.#requests.stateMachineVersion.set(version, until);
   }
 
+  /** Whether `next` and `nextStateMachineVersions` return nothing until the next request or configuration. */
+  isSettled(now: number): boolean {
+    const { level, stateMachineVersion } = this.#requests;
+    const isRequested = [...level.values(), ...stateMachineVersion.values()].some((until) => until > now);
+    return this.inForce >= AUTOMATIC_CLUSTER_VERSION && !isRequested;
+  }
+
   #requested(what: keyof Requirement, now: number): number[] {
     const requests = this.#requests[what];
     for (const [value, until] of requests) if (until <= now) requests.delete(value);

@@ -60,6 +60,20 @@ export class OwnMembership {
   }
 
   /**
+   * Whether this node must ask its peers if it is still a member. A removed learner gets no more messages, so that includes
+   * every learner without a leader.
+   */
+  get doubtsMembership(): boolean {
+    return this.mustAskAgain || (this.isLearner && this.#options.hasLeader?.() === false);
+  }
+
+  /** The join request that this node's RPCs carry now, if any. */
+  get joinRequest(): JoinOptions | undefined {
+    if (this.joins === undefined) return undefined;
+    return this.clusterId === null || this.mustAskAgain || this.isReusingId ? this.joins : undefined;
+  }
+
+  /**
    * Whether this node may be taking over an earlier member's id, and the entry that adds it to the cluster is not committed
    * yet. Until then, peers may still associate the id with the earlier member.
    */

@@ -336,8 +336,8 @@ export class RollbackDetector {
     const { storeId, run } = peer;
     const { stores } = this.#records;
     const known = stores.get(storeId);
-    const announcedRun = announced.known?.find((one) => one.storeId === storeId)?.run;
-    if (run !== undefined && run !== known?.run && announcedRun === known?.run) {
+    const isNew = run !== undefined && run !== known?.run;
+    if (isNew && announced.known?.find((one) => one.storeId === storeId)?.run === known?.run) {
       // Quarantines are stored by node id. A new data directory must not inherit that of an earlier member with its id.
       if (known === undefined) this.recordQuarantine(peer.id, false);
       else this.#earlierRuns.set(storeId, known.run);

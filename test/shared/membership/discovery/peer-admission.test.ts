@@ -22,14 +22,13 @@ function recordsOf(differences: Partial<ExchangeRequest>): string[] {
     recordHeld: noting("position"),
   };
   const context = { options: {}, lifecycle: {}, reporter: { report: noting("log") } };
-  const joinRequests = { consider: noting("join", { refused: null }) };
-  new PeerAdmission(
-    context as never,
+  new PeerAdmission({
+    ...context,
     directory,
-    detector as never,
-    joinRequests as never,
-    noting("dial"),
-  ).admitRpc(
+    rollbackDetector: detector,
+    joinRequests: { answer: noting("join", { type: "none" }) },
+    dialing: { askSoon: noting("dial") },
+  } as never).admitRpc(
     {
       ...introduction("A", { clusterId: "cluster" }),
       to: "http://n",

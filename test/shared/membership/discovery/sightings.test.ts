@@ -29,8 +29,8 @@ function restarted(proxy = PROXY): KnownPeers {
   return known;
 }
 
-function report({ moved }: KnownPeers, ...addresses: string[]): void {
-  moved.recordSightings(
+function report({ clues }: KnownPeers, ...addresses: string[]): void {
+  clues.recordSightings(
     "A",
     addresses.map((address) => ({ id: "B", storeId: B.storeId, address })),
   );
@@ -41,9 +41,7 @@ function search({ moved }: KnownPeers): string[] {
   const probed = new Set<string>();
   for (let round = 0; round < 10; round++) {
     moved.recordOutcome("B", false);
-    const addresses: string[] = [];
-    moved.addAddressesToAsk(addresses);
-    for (const address of addresses) {
+    for (const address of moved.addressesToProbe()) {
       probed.add(address);
       moved.beginProbe(address)();
     }
