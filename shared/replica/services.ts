@@ -30,8 +30,6 @@ interface ReplicaEvents extends MessageEvents {
   diskMeasured(now: number): void;
   /** A turn begins. No input has been handled yet. */
   turnStart(now: number): void;
-  /** The core's work of this turn is queued, and is about to be sent. */
-  sending(now: number): void;
   /** A turn ends. What the host writes now becomes durable together with the turn's entries. */
   turnEnd(): void;
   /** The host's alarm has rung. The host waits for the promise, which must not reject. */

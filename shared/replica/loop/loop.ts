@@ -117,8 +117,7 @@ export class Loop {
 
   /** Phase 3: sends the queued messages. It precedes the write, so that all nodes write in parallel (thesis 10.2.1). */
   #send(now: number): void {
-    const { outbox, raft, replies, services, snapshotReceiver } = this.#parts;
-    services.emit("sending", now);
+    const { outbox, raft, replies, snapshotReceiver } = this.#parts;
     replies.settle(this.#persistAndSend.durable, now);
     if (!snapshotReceiver.isIdle || raft.snapshotFrom !== null) snapshotReceiver.poll(now);
     outbox.flush(now);
