@@ -180,6 +180,8 @@ export class Alarms implements Service {
   }
 
   #set(alarm: StoredAlarm | null): void {
+    // A handler may end after its node was deposed. The alarm is then the new leader's to move.
+    if (this.#parts.raft.role !== "Leader") return;
     this.#own = { alarm, of: this.#runner.alarm, isLogged: false };
     this.#parts.turns.schedule();
   }
