@@ -45,7 +45,10 @@ export function shownError(
   const { code, message, status, cause } = error;
   const details = { ...error.details };
   if (typeof details.leaderUrl === "string") details.leaderUrl = view.showAddress(details.leaderUrl, request);
-  return new RaftLiteError(code, view.showAddress(message, request), { status, details, cause });
+  // A node names its peers only when it is unavailable. Other messages may be a program's own, or quote a client's data.
+  const isOfNode = status === 503 && details.applied !== true;
+  const text = isOfNode ? view.showAddress(message, request) : message;
+  return new RaftLiteError(code, text, { status, details, cause });
 }
 
 function joined(lines: readonly (string | null | undefined)[]): string | null {

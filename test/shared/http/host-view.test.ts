@@ -1,7 +1,9 @@
 import { expect, test } from "vitest";
+import { RaftLiteError } from "../../../shared/errors.ts";
 import { createHandlerWith } from "../../../shared/http/handler.ts";
 import type { HostView } from "../../../shared/http/host-view.ts";
 import type { NodeApi } from "../../../shared/node/api.ts";
+import { refusal, refusalError } from "../../../shared/protocol/refusal.ts";
 import { noLeaderError } from "../../../shared/replica/refusals.ts";
 import { EMPTY_STORE, fakeNode } from "./support.ts";
 
@@ -15,8 +17,11 @@ const view: HostView = {
   warning: () => "no backup",
 };
 
-async function textAt(path: string, overrides: Partial<NodeApi> = {}): Promise<string> {
-  const error = noLeaderError("No leader is known", "none", STORED);
+async function textAt(
+  path: string,
+  overrides: Partial<NodeApi> = {},
+  error = noLeaderError("No leader is known", "none", STORED),
+): Promise<string> {
   const node = fakeNode({ read: () => Promise.reject(error), ...overrides });
   const fetch = (): Promise<Response> => Promise.reject(error);
   const handler = createHandlerWith((_, table) => table, node, EMPTY_STORE, { view, fetch });
@@ -25,6 +30,11 @@ async function textAt(path: string, overrides: Partial<NodeApi> = {}): Promise<s
 
 test.for(["/v1/kv/x", "/v1/session/list", "/own"])("an error of %s shows usable addresses", async (path) => {
   expect(await textAt(path)).toContain(SHOWN);
+});
+
+test.for([400, 409, 500, 503])("a program's refusal with status %i keeps its text", async (status) => {
+  const error = refusalError(refusal(new RaftLiteError("bad-argument", STORED, { status })));
+  expect(await textAt("/own", {}, error)).toContain(STORED);
 });
 
 test.for(["/status", "/v1/observe"])("%s has the host's problems", async (path) => {
