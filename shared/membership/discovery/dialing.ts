@@ -50,10 +50,10 @@ export class Dialing {
 
   /** Contacts the addresses that are due. Returns the time of the next attempt, or Infinity if none is planned. */
   dial(now: number): number {
-    const { directory, lifecycle, raft } = this.#parts;
+    const { directory, lifecycle, raft, rpc } = this.#parts;
     const leavesItToLeader = !lifecycle.dialsMembers && raft.role !== "Leader" && directory.own.isBoundVoter;
     let nextAt = Number.POSITIVE_INFINITY;
-    if (raft.quiet || leavesItToLeader) return nextAt;
+    if (raft.quiet || leavesItToLeader || rpc.isClosed) return nextAt;
     for (const address of directory.discovery.addressesToAsk()) {
       const dial = this.#dials.getOrInsert(address, {
         nextAt: now,
