@@ -18,7 +18,7 @@ export { defaultTimings } from "../shared/replica/defaults.ts";
 export type { NodeEvent, NodeEventSink, NodeTrace } from "../shared/replica/observe/events.ts";
 export type { Metric, MetricFamily } from "../shared/replica/observe/metrics.ts";
 export type { NodeRecorder } from "../shared/replica/observe/recorder.ts";
-export type { ListedPeer } from "../shared/replica/options.ts";
+export type { ListedPeer, ReplicaOptions } from "../shared/replica/options.ts";
 export type {
   Clock,
   ExchangeBody,
