@@ -7,6 +7,7 @@ import type { Availability, Outbox } from "../replica/neighbors.ts";
 import type { Clock } from "../replica/ports.ts";
 import { noLeaderError } from "../replica/refusals.ts";
 import type { EventHandlers, Service } from "../replica/services.ts";
+import { NEVER } from "../replica/services.ts";
 import type { PeerRecords } from "../storage/peer-records.ts";
 import type { AnswerParts, MembersAnswer, MembersQuestion } from "./member-answers.ts";
 import { MemberAnswers, PENDING } from "./member-answers.ts";
@@ -20,7 +21,10 @@ interface MembersParts extends AnswerParts {
   readonly rpcBase: number;
 }
 
-/** The id of a member to remove, or a transfer of leadership: to a voter, or with null to the one that the leader picks. */
+/**
+ * A string is the id of a member to remove. An object asks for a transfer of leadership: to the voter `transferTo`, or with
+ * null to a voter that the leader picks.
+ */
 export type MemberChange = NodeId | { readonly transferTo: NodeId | null };
 
 /**
@@ -57,6 +61,7 @@ interface MemberRequest {
   readonly deadline: number;
   readonly resolve: (members: readonly MemberStatus[]) => void;
   readonly reject: (error: RaftLiteError) => void;
+  /** When to ask the leader again. */
   askAt: number;
 }
 
@@ -68,11 +73,11 @@ interface MemberRequest {
  * It ends when the wanted leader, or that of a later term, answers a request for the list.
  */
 export class MemberRequests implements Service {
-  dueAt: number = Number.POSITIVE_INFINITY;
+  dueAt: number = NEVER;
   readonly on: EventHandlers = {
     MembersRequest: (request, now) => this.#answer(request, now),
     MembersResponse: (response, now) => {
-      this.#settle(response.call, response, now);
+      this.#takeAnswer(response.call, response, now);
       this.#plan();
     },
     reject: (errorOf) => this.#rejectAll(errorOf("unknown")),
@@ -80,17 +85,17 @@ export class MemberRequests implements Service {
   readonly #parts: MembersParts;
   readonly #waiting = new Map<number, MemberRequest>();
   readonly #answers: MemberAnswers;
-  #last: number;
+  #lastRpcId: number;
 
   constructor(parts: MembersParts) {
     this.#parts = parts;
     this.#answers = new MemberAnswers(parts);
     // Start the request ids in a new range at each start of the node, so that a late response from before a restart matches
     // no new request.
-    this.#last = parts.rpcBase * RPCS_PER_START;
+    this.#lastRpcId = parts.rpcBase * RPCS_PER_START;
   }
 
-  /** Resolves with all members, after completing `change`. */
+  /** Resolves with all members, after completing `change`. With null, it only lists them. */
   ask(change: MemberChange | null, timeoutMs: number): Promise<readonly MemberStatus[]> {
     const { clock, turns } = this.#parts;
     const now = clock.now();
@@ -100,14 +105,14 @@ export class MemberRequests implements Service {
       return Promise.reject(refusalError(goal, "unknown-member"));
     turns.wake();
     return new Promise((resolve, reject) => {
-      this.#waiting.set(++this.#last, { goal, deadline: now + timeoutMs, resolve, reject, askAt: now });
+      this.#waiting.set(++this.#lastRpcId, { goal, deadline: now + timeoutMs, resolve, reject, askAt: now });
       this.#plan();
       turns.schedule();
     });
   }
 
   #plan(): void {
-    this.dueAt = Number.POSITIVE_INFINITY;
+    this.dueAt = NEVER;
     for (const { deadline, askAt } of this.#waiting.values())
       this.dueAt = Math.min(this.dueAt, deadline, askAt);
   }
@@ -115,7 +120,7 @@ export class MemberRequests implements Service {
   /** Sends the due requests to the leader, or answers them if this node leads. */
   run(now: number): void {
     for (const [rpcId, waiting] of this.#waiting) {
-      if (waiting.deadline <= now) this.#settle(rpcId, PENDING, now);
+      if (waiting.deadline <= now) this.#settle(rpcId, waiting, PENDING, now);
       else if (waiting.askAt <= now) this.#askLeader(rpcId, waiting, now);
     }
     this.#plan();
@@ -126,9 +131,11 @@ export class MemberRequests implements Service {
     const { leader } = raft;
     waiting.askAt = now + ASK_EVERY_MS;
     if (leader === null) return;
-    const question = questionOf(waiting.goal, leader, raft.term);
-    if (raft.role === "Leader") this.#settle(rpcId, this.#answers.answer(question, now), now);
-    else outbox.post({ type: "MembersRequest", from: id, to: leader, call: rpcId, ...question }, false);
+    const { goal } = waiting;
+    if (goal.type === "transfer") recordAsking(goal, leader, raft.term);
+    const question = questionOf(goal, leader, raft.term);
+    if (raft.role === "Leader") this.#takeAnswer(rpcId, this.#answers.answer(question, now), now);
+    else outbox.post({ type: "MembersRequest", from: id, to: leader, call: rpcId, ...question });
   }
 
   /** Handles a peer's request. */
@@ -136,21 +143,20 @@ export class MemberRequests implements Service {
     const { id, outbox, raft } = this.#parts;
     if (raft.role !== "Leader") return;
     const answer = this.#answers.answer(request, now);
-    outbox.post(
-      { type: "MembersResponse", from: id, to: request.from, call: request.call, ...answer },
-      false,
-    );
+    outbox.post({ type: "MembersResponse", from: id, to: request.from, call: request.call, ...answer });
   }
 
-  #settle(rpcId: number, answer: MembersAnswer, now: number): void {
+  #takeAnswer(rpcId: number, answer: MembersAnswer, now: number): void {
     const waiting = this.#waiting.get(rpcId);
     if (waiting === undefined) return;
+    recordProgress(waiting, answer, now);
+    const { goal } = waiting;
+    this.#settle(rpcId, waiting, goal.type === "transfer" ? judge(goal, answer, now) : answer, now);
+  }
+
+  /** Ends the request if it is complete, refused or overdue. */
+  #settle(rpcId: number, waiting: MemberRequest, { members, problem }: MembersAnswer, now: number): void {
     const { goal, deadline, resolve, reject } = waiting;
-    const { members, storeId, problem } = goal.type === "transfer" ? judge(goal, answer, now) : answer;
-    if (goal.type === "remove" && goal.storeId === undefined && storeId !== undefined) {
-      goal.storeId = storeId;
-      waiting.askAt = now;
-    }
     if (members !== undefined) resolve(members);
     else if (problem !== null) reject(refusalError(goal, problem));
     else if (deadline <= now) reject(this.#timeoutError(goal));
@@ -193,6 +199,22 @@ function goalOf(change: MemberChange | null, refusableAt: number): Goal {
     : { type: "transfer", to: change.transferTo, refusableAt };
 }
 
+/** Records the leader and the term in which a transfer is first asked for. */
+function recordAsking(transfer: Transfer, leader: NodeId, term: number): void {
+  transfer.from ??= leader;
+  if (!isWanted(transfer, leader)) transfer.term ??= term;
+}
+
+/** Records that the leader has accepted a transfer, or has named the store id for a removal's second request. */
+function recordProgress(request: MemberRequest, { storeId, problem }: MembersAnswer, now: number): void {
+  const { goal } = request;
+  if (goal.type === "transfer" && problem === null) goal.refusableAt = NEVER;
+  if (goal.type === "remove" && goal.storeId === undefined && storeId !== undefined) {
+    goal.storeId = storeId;
+    request.askAt = now;
+  }
+}
+
 const LIST_ONLY: MembersQuestion = { remove: null };
 
 function questionOf(goal: Goal, leader: NodeId, term: number): MembersQuestion {
@@ -202,14 +224,13 @@ function questionOf(goal: Goal, leader: NodeId, term: number): MembersQuestion {
     case "remove":
       return { remove: goal.id, ...(goal.storeId && { storeId: goal.storeId }) };
     case "transfer":
-      goal.from ??= leader;
-      if (isWanted(goal, leader)) return LIST_ONLY;
-      goal.term ??= term;
-      if (goal.term !== term) return LIST_ONLY;
+      // Once leadership has moved, the list shows whether it went to the right member.
+      if (isWanted(goal, leader) || goal.term !== term) return LIST_ONLY;
       return { remove: null, transferTerm: term, ...(goal.to !== null && { transferTo: goal.to }) };
   }
 }
 
+/** Whether `leader` fulfills the transfer: it is the target or, without a target, any other than the first leader. */
 function isWanted({ to, from }: Transfer, leader: NodeId | undefined): boolean {
   return to === null ? leader !== from : leader === to;
 }
@@ -219,7 +240,6 @@ function judge(transfer: Transfer, answer: MembersAnswer, now: number): MembersA
   const { members, problem } = answer;
   if (members !== undefined && !isWanted(transfer, members.find(({ state }) => state === "Leader")?.id))
     return { problem: "superseded" };
-  if (problem === null) transfer.refusableAt = Number.POSITIVE_INFINITY;
   return problem === "member-unreachable" && now < transfer.refusableAt ? PENDING : answer;
 }
 

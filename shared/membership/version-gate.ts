@@ -26,6 +26,7 @@ import {
 } from "../replica/refusals.ts";
 import type { RequestOptions, WaitEnd } from "../replica/requests.ts";
 import type { EventHandlers, Service } from "../replica/services.ts";
+import { EVERY_TURN, NEVER } from "../replica/services.ts";
 import type { Applier } from "../replica/state-machine/applier.ts";
 import type { Command } from "../replica/state-machine/command.ts";
 import { newerVersion } from "../replica/state-machine/common-version.ts";
@@ -76,7 +77,7 @@ interface Inquiry {
  * within moments.
  */
 export class VersionGate implements VersionHold, Service {
-  pollAt: number = Number.POSITIVE_INFINITY;
+  pollAt: number = NEVER;
   readonly on: EventHandlers = { configuration: () => this.#wakeAll(), versionRaised: () => this.#wakeAll() };
   readonly #parts: VersionGateParts;
   readonly #knownClusterVersion: number;
@@ -100,6 +101,7 @@ export class VersionGate implements VersionHold, Service {
     const { options, applier, kind } = this.#parts;
     const { stateMachine } = options;
     const applied = applier.clusterVersion;
+    // Skip `levelOf`, which may parse the command, once the cluster version is final for this program.
     const mayRise =
       applied <= AUTOMATIC_CLUSTER_VERSION ||
       (applied !== CLUSTER_VERSION_WITH_CHANGES && applied < this.#knownClusterVersion);
@@ -129,7 +131,7 @@ export class VersionGate implements VersionHold, Service {
     const { id, outbox, turns } = this.#parts;
     const request = { type: "LevelRequest", from: id, to: leader, ...requirement } as const;
     if (leader === id) turns.enqueue(request);
-    else outbox.post(request, false);
+    else outbox.post(request);
     turns.schedule();
   }
 
@@ -168,6 +170,7 @@ export class VersionGate implements VersionHold, Service {
       const end = await this.#waitForChange(clusterVersion, inquiry, deadline);
       const timeoutMs = deadline - clock.now();
       if (!this.mustWait(command, options) && timeoutMs > 0) return timeoutMs;
+      // Ask again after a wake-up, and after a wait that was too short to tell.
       if (end !== "timeout" || (timeoutMs > 0 && this.#mayStillRise(inquiry))) continue;
 
       if (!this.mustWait(command, options)) throw this.#timeoutError(leader);
@@ -264,7 +267,7 @@ export class VersionGate implements VersionHold, Service {
 
   #subscribe(wake: () => void, clusterVersion: number | undefined): () => void {
     this.#waiting.set(wake, clusterVersion);
-    this.pollAt = Number.NEGATIVE_INFINITY;
+    this.pollAt = EVERY_TURN;
     return () => this.#waiting.delete(wake);
   }
 
@@ -287,7 +290,7 @@ export class VersionGate implements VersionHold, Service {
    * just started may learn a member's cluster version only after it has held a command.
    */
   poll(): void {
-    if (this.#waiting.size === 0) this.pollAt = Number.POSITIVE_INFINITY;
+    if (this.#waiting.size === 0) this.pollAt = NEVER;
     if (!this.#isInVain(this.#knownClusterVersion)) return;
     for (const [wake, clusterVersion] of [...this.#waiting])
       if (clusterVersion === this.#knownClusterVersion) wake();

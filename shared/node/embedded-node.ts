@@ -42,7 +42,7 @@ export class EmbeddedNode<Machine extends StateMachine> {
     options: Partial<RequestOptions> = {},
   ): Promise<CommandOutcome<Result>> {
     const { schema, bytes } = typeof command === "string" ? this.#accept(command) : command;
-    const outcome = await this.#node.execute(schema, bytes, complete(options));
+    const outcome = await this.#node.execute(schema, bytes, withDefaults(options));
     if (isRefusal(outcome.result)) throw refusalError(outcome.result);
     return outcome as CommandOutcome<Result>;
   }
@@ -62,9 +62,9 @@ export class EmbeddedNode<Machine extends StateMachine> {
     look: (stateMachine: Machine) => Value,
     options: Partial<RequestOptions> = {},
   ): Promise<Value> {
-    const point = await this.#node.read({ ...complete(options), keys: "any" });
+    const point = await this.#node.read({ ...withDefaults(options), keys: "any" });
     const step = kindOf(this.stateMachine).stepBeforeRead?.();
-    if (step) await this.#takeStep(step, complete(options));
+    if (step) await this.#takeStep(step, withDefaults(options));
     return this.#look(look, point);
   }
 
@@ -102,7 +102,7 @@ export class EmbeddedNode<Machine extends StateMachine> {
   }
 }
 
-function complete({
+function withDefaults({
   timeoutMs = DEFAULT_TIMEOUT_MS,
   forward = true,
 }: Partial<RequestOptions>): RequestOptions {

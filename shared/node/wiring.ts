@@ -42,6 +42,7 @@ export class Rooms {
     inFlight: RpcsInFlight,
     restartFrom: (installSnapshot: () => void) => void,
   ): Promise<Rooms> {
+    // `inFlight` outlives restarts from snapshots, so it also identifies the node that owns the state machine.
     checkUnclaimed(options.stateMachine, inFlight);
     const log = await runYielding(
       LogStore.opening(options.storage, identityOf(options)),

@@ -18,34 +18,41 @@ export interface PeerGate {
   introduction(): Introduction;
   addressOf(id: NodeId): string | null;
   storeIdOf(id: NodeId): string | null;
+  /** Whether `id` is in the log's configuration or, while there is none, in the provisional one. */
   isMember(id: NodeId): boolean;
   /** A quarantined node has lost data, so its votes and acknowledgements would be wrong. */
   readonly isQuarantined: boolean;
   /** See `Members.fingerprintAt`. */
   fingerprintAt(index: LogIndex): Fingerprint | undefined;
-  /** Called when an RPC begins. `peer` is the addressed member, or null. The result judges the RPC's reply. */
+  /**
+   * Call it when an RPC begins, and pass the RPC's end to the returned function. That function records what the reply shows
+   * about the peer, and returns the verdict. `peer` is the addressed member, or null for a discovery request.
+   */
   expectReply(head: RequestHead, peer: NodeId | null, hasMessages: boolean): (end: RpcEnd) => ReplyVerdict;
   /** Records whether an RPC from a send queue has reached its member. */
   recordOutcome(peer: NodeId, reached: boolean): void;
-  /** Judges an incoming RPC. `from` is the sender's IP address, if the host knows it. */
+  /** Judges an incoming RPC, and records what it shows about the sender. `from` is the sender's IP address, if known. */
   admit(rpc: ExchangeRequest, from: string | undefined): RequestVerdict;
   /** Whether an admitted message may enter the loop. */
   mayReachCore(message: NodeMessage): boolean;
 }
 
-/** `no-peer`: the reply is valid, but comes from this node itself or from an unidentified node. */
+/**
+ * `deliver`: the reply's messages go to the loop. `drop`: the reply is an error, or its sender is rejected. `no-peer`: the
+ * reply is valid, but comes from this node itself or from an unidentified node.
+ */
 export type ReplyVerdict = "deliver" | "drop" | "no-peer";
 
 /** `extra` holds further fields for the reply's header. */
 export type RequestVerdict =
   | { readonly type: "deliver"; readonly extra: Partial<ResponseHead> | undefined }
-  /** The messages are dropped. `peer` is the sender's id if it is a member. */
+  /** The messages are dropped, and the reply has only this node's identity. `peer` is the sender's id if it is a member. */
   | {
       readonly type: "introduce";
       readonly extra: Partial<ResponseHead> | undefined;
       readonly peer: NodeId | null;
     }
-  /** The messages are delivered if `confirmation` resolves with no error. */
+  /** The sender may be a clone. The messages are delivered if `confirmation` resolves with null. */
   | {
       readonly type: "confirm";
       readonly extra: Partial<ResponseHead> | undefined;
@@ -60,8 +67,10 @@ export interface RpcOutcome {
   readonly peer: NodeId;
   readonly queue: SendQueue;
   readonly messages: readonly NodeMessage[];
+  /** The encoded request, for its size. */
   readonly request: ExchangeBody;
   readonly startedAt: number;
+  /** The addressed member has replied, and the reply was accepted. */
   readonly reached: boolean;
 }
 
@@ -69,7 +78,9 @@ export interface RpcOutcome {
 export interface RpcObserver {
   /** Records that a node has answered at `address`. `hasPayload`: see `FailedRpc`. */
   recordSuccess(address: string, hasPayload: boolean): void;
+  /** Records that an RPC to `address` got no reply, or an error other than a node's refusal. */
   recordFailure(address: string, failure: RpcFailure, rpc: FailedRpc): void;
+  /** Called in addition, for an RPC from a send queue. It concerns the member, whereas the two above concern an address. */
   recordOutcome(outcome: RpcOutcome): void;
   /** Records the header of an admitted request. */
   recordRequest(head: RequestHead): void;
@@ -81,7 +92,10 @@ export interface RpcObserver {
   readonly cannotCall: NodeId | null;
 }
 
-/** The result of an RPC. `refusal`: the peer rejects this node. `error`: any other status except 200, from a node or a proxy. */
+/**
+ * The result of an RPC. `refusal`: the peer rejects this node. `error`: any other status except 200, from a node or a proxy.
+ * `unreadable`: status 200, with a body that is no exchange.
+ */
 export type RpcEnd =
   | { readonly type: "exchange"; readonly response: ExchangeResponse }
   | { readonly type: "refusal" | "error"; readonly reply: TransportReply }

@@ -48,14 +48,15 @@ export class OpenReplies {
         link.close(slot);
         continue;
       }
-      const isMine = (message: NodeMessage) => {
+      const belongsInSlot = (message: NodeMessage) => {
         if (message.to !== peer) return false;
         if (message.type !== "AppendEntriesResponse") return slot.queue === "control";
+        // An acknowledgement goes into the reply to the RPC with entries, if this turn has one.
         return (
           slot.queue === "entries" || !fresh.some((one) => one.peer === peer && one.slot.queue === "entries")
         );
       };
-      if (waiting.some(isMine)) slot.waitsFor = writeNumber;
+      if (waiting.some(belongsInSlot)) slot.waitsFor = writeNumber;
       else link.close(slot);
     }
   }

@@ -3,6 +3,7 @@ import type { NodeMessage } from "../replica/messages.ts";
 import type { SendQueue } from "../replica/ports.ts";
 import { MAX_BYTES_AHEAD, RpcWindow } from "./rpc-window.ts";
 
+/** The pending reply to one of the peer's RPCs. It collects this node's responses until it is sent. */
 export interface ReplySlot {
   readonly queue: SendQueue;
   readonly messages: NodeMessage[];
@@ -36,21 +37,7 @@ export class PeerLink {
     const queued = this.#queues[queue];
     if (message.type === "Forward") this.#forwards.set(message.call, queue);
     if (message.type === "AppendEntries" && message.entries.length > 0) dropRepeated(queued, message);
-    if (
-      message.type === "RenewRequest" &&
-      queued.some((one) => one.type === message.type && one.call === message.call)
-    )
-      return;
-    if (
-      message.type === "LevelRequest" &&
-      queued.some(
-        (one) =>
-          one.type === message.type &&
-          one.level === message.level &&
-          one.stateMachineVersion === message.stateMachineVersion,
-      )
-    )
-      return;
+    if (isAlreadyQueued(queued, message)) return;
     if (isSuperseding(message)) {
       const older = queued.findIndex((one) => one.type === message.type && isSuperseding(one));
       if (older >= 0) queued.splice(older, 1);
@@ -67,7 +54,7 @@ export class PeerLink {
     for (const message of queued) {
       bytes += payloadBytes(message);
       if (message.type === "AppendEntries") entries += message.entries.length;
-      if (count > 0 && (bytes > batchBytes || entries > batchEntries)) break;
+      if (count > 0 && (bytes > MAX_PAYLOAD_BYTES || entries > MAX_RPC_ENTRIES)) break;
       if (message.type === "AppendEntries" && queue === "entries")
         this.#sentUpTo = message.prevLogIndex + message.entries.length;
       count++;
@@ -126,6 +113,7 @@ export class PeerLink {
     return this.#slots;
   }
 
+  /** Sends the reply, unless it was sent already. */
   close(slot: ReplySlot): void {
     const position = this.#slots.indexOf(slot);
     if (position < 0) return;
@@ -151,12 +139,12 @@ export class PeerLink {
  * The payload limit of one RPC. JSON escaping can turn one byte into six, and the result must still fit the 16 MiB limit of
  * a request body.
  */
-const batchBytes = 2 << 20;
+const MAX_PAYLOAD_BYTES = 2 << 20;
 /**
  * The maximum number of entries in one RPC. A follower writes them all in one synchronous loop turn, so this limit keeps the
  * turn short.
  */
-const batchEntries = 4096;
+const MAX_RPC_ENTRIES = 4096;
 
 /** Whether an RPC with these messages has entries or commands, and so may be large. */
 export function hasPayload(messages: readonly NodeMessage[]): boolean {
@@ -172,6 +160,19 @@ export function payloadBytes(message: NodeMessage): number {
   if (message.type === "RenewRequest")
     return (message.expired ?? message.timers).reduce((sum, { length }) => sum + length, 0);
   return 0;
+}
+
+/** Whether `message` is the retry of a request that has not left the queue yet. */
+function isAlreadyQueued(queue: readonly NodeMessage[], message: NodeMessage): boolean {
+  if (message.type === "RenewRequest")
+    return queue.some((one) => one.type === message.type && one.call === message.call);
+  if (message.type !== "LevelRequest") return false;
+  return queue.some(
+    (one) =>
+      one.type === message.type &&
+      one.level === message.level &&
+      one.stateMachineVersion === message.stateMachineVersion,
+  );
 }
 
 /** When the leader resends from an index, the queued messages from that index on are dropped. */

@@ -67,8 +67,12 @@ export class RpcClient implements Outbox {
     this.#rpcs = new PeerRpcs(this.#parts, observer);
   }
 
-  post(message: NodeMessage, afterWrite: boolean): void {
-    this.linkTo(message.to).add(message, afterWrite);
+  post(message: NodeMessage): void {
+    this.linkTo(message.to).add(message, false);
+  }
+
+  postAfterWrite(message: NodeMessage): void {
+    this.linkTo(message.to).add(message, true);
   }
 
   linkTo(peer: NodeId): PeerLink {
@@ -105,11 +109,13 @@ export class RpcClient implements Outbox {
     const { raft, id: self } = this.#parts;
     const { configuration } = raft;
     if (configuration === null) return null;
-    const never = Number.NEGATIVE_INFINITY;
     // The times are negated, because `quorumValue` finds the highest value of a majority and the earliest time is needed.
+    // This node never waits, and a peer without a link has no known time.
     const earliness = (id: NodeId) =>
-      id === self ? -never : -(this.links.get(id)?.window.pacedUntil("entries") ?? -never);
-    const until = -quorumValue(configuration, earliness, never);
+      id === self
+        ? Number.POSITIVE_INFINITY
+        : -(this.links.get(id)?.window.pacedUntil("entries") ?? Number.POSITIVE_INFINITY);
+    const until = -quorumValue(configuration, earliness, Number.NEGATIVE_INFINITY);
     return Number.isFinite(until) ? until : null;
   }
 
@@ -257,6 +263,7 @@ export class RpcClient implements Outbox {
     }
     // An error does not show which node has sent it. An overloaded node is spared the new connections.
     if (end.type === "exchange" || end.reply.status !== 429) this.#hangUp(address);
+    // A discovery request has succeeded even if no member answered it.
     return verdict === "no-peer" && sent.length === 0;
   }
 

@@ -8,6 +8,7 @@ export interface RpcFailure {
   readonly problem: string;
   /** The RPC got an error response other than those that indicate a stopped node (`isGatewayStatus`). */
   readonly isRefusal: boolean;
+  /** There was a reply, if only from a proxy. */
   readonly isAnswer: boolean;
 }
 

@@ -48,12 +48,12 @@ const MAX_OPEN_BYTES = 2 * MAX_RPC_BYTES;
 /** An incomplete RPC is dropped if its next part does not arrive within this time. */
 const PART_TIMEOUT_MS = 30_000;
 /** The slowest link speed that is supported for large messages. An RPC's timeout grows with its size at this rate. */
-const slowestBytesPerMs = 200;
+const SLOWEST_BYTES_PER_MS = 200;
 /**
  * Timeouts are rounded up to multiples of this step, so that few distinct durations occur. Hosts keep a separate timer list
  * for each duration.
  */
-const transferStepMs = 50;
+const TRANSFER_STEP_MS = 50;
 /**
  * The limit of that growth where the timeout restarts with each progress receipt. Without it, a leader would need over ten
  * seconds to notice that its large entries are lost.
@@ -68,7 +68,7 @@ export function byteLength(body: ExchangeBody): number {
 
 /** Returns the time to add to the timeout of a message of this size. */
 function transferMs(bytes: number): number {
-  return Math.ceil(bytes / slowestBytesPerMs / transferStepMs) * transferStepMs;
+  return Math.ceil(bytes / SLOWEST_BYTES_PER_MS / TRANSFER_STEP_MS) * TRANSFER_STEP_MS;
 }
 
 /** Posts RPCs, whole or in parts, and learns how large a body may be at each address. */
@@ -146,11 +146,13 @@ export class PartSender {
     const rpcId = `${this.#parts.incarnations.run}-${++this.#rpcs}`;
     const total = bytes.length;
     const room = limit - byteLength(partBody(head, { call: rpcId, offset: total, total, data: "" }));
+    // Base64 turns 3 bytes into 4. A huge header must not leave the data less than half of the limit.
     const step = 3 * Math.floor(Math.max(room, limit / 2) / 4);
     for (let offset = 0; ; offset += step) {
       const data = bytes.subarray(offset, offset + step).toBase64();
       const reply = await this.#post(head, partBody(head, { call: rpcId, offset, total, data }), timeoutMs);
       if (offset + step >= total || (reply.status !== 200 && !isTaken(reply))) return reply;
+      // Only a release without parts answers an unfinished RPC with 200.
       if (reply.status === 200) {
         this.#limits.delete(head.to);
         throw new TransportError("broken", `${head.to} no longer accepts split RPCs`);

@@ -85,6 +85,7 @@ const HIBERNATING: Lifecycle = {
   staysAwake: (raft, services) => (raft.leader === null ? services.waiting > 0 : services.keepsAwake),
   alarmReason(raft, services, hasWoken) {
     if (services.keepsAwake) return "timers";
+    // A node that has not woken since its start knows nothing new about its members.
     if (!raft.quiet || !hasWoken) return undefined;
     return raft.isAnyBehind ? "member-behind" : "none";
   },
@@ -93,6 +94,7 @@ const HIBERNATING: Lifecycle = {
 /** Returns the rules for a node that starts with this configuration. */
 export function lifecycleOf(options: ReplicaOptions, configuration: Configuration | null): Lifecycle {
   const hibernates = Boolean(options.limits?.quiesceAfterMs) && hasOnlyDurableObjects(options, configuration);
+  // A copy, because `followMembers` may change it.
   return { ...(hibernates ? HIBERNATING : RESIDENT) };
 }
 
@@ -109,6 +111,7 @@ export function followMembers(
     Object.assign(lifecycle, RESIDENT);
 }
 
+/** Whether this node and all of its peers are Durable Objects. */
 export function hasOnlyDurableObjects(
   { id: self, peers, isDurableObject }: ReplicaOptions,
   configuration: Configuration | null,

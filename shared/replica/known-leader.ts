@@ -15,7 +15,7 @@ export class KnownLeader {
     this.#services = services;
   }
 
-  /** Call it after stepping the core, and before anything is routed or appended. */
+  /** Emits `leader` at the first call and after each change. Call it after stepping the core, and before routing commands. */
   notice(now: number): void {
     const { role, term, leader } = this.#raft;
     const leads = role === "Leader";

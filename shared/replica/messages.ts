@@ -1,7 +1,10 @@
 import type { LogIndex, Message, NodeId, RoleName, Term } from "../raft/types.ts";
 import type { IdempotencyKey, Payload } from "../storage/entry.ts";
 
-/** The one-way messages between nodes. */
+/**
+ * The one-way messages between nodes. Released field names are fixed, so `call` has two meanings: in a message it is the RPC
+ * id that the response repeats, and in a `ForwardedCommand` it is the client's idempotency key.
+ */
 
 type Addressed = Pick<Message, "from" | "to">;
 
@@ -10,7 +13,9 @@ type Addressed = Pick<Message, "from" | "to">;
  * together with the sender and boot number of the enclosing `Forward` message.
  */
 export interface ForwardedCommand extends Pick<Payload, "schema" | "bytes"> {
+  /** Numbers the commands of one boot of the sender. A retry keeps its number. */
   readonly sequence: number;
+  /** The sender's lowest pending sequence number. It never resends a lower one, so deduplication may forget those. */
   readonly floor: number;
   /** The client's idempotency key, if the command has one. It becomes the entry's origin. */
   readonly call?: IdempotencyKey;
@@ -18,6 +23,7 @@ export interface ForwardedCommand extends Pick<Payload, "schema" | "bytes"> {
 
 export interface Forward extends Addressed {
   readonly type: "Forward";
+  /** The sender's boot number, as in the origins of its commands. */
   readonly boot: number;
   /**
    * The RPC id, which increases with each `Forward` message until the sender restarts. The receiver ignores ids up to the
@@ -40,6 +46,7 @@ export type ForwardResult =
 
 export interface ForwardResponse extends Addressed {
   readonly type: "ForwardResponse";
+  /** `boot` and `call` repeat those of the `Forward` message. */
   readonly boot: number;
   readonly call: number;
   /** The id of the receiver's incarnation that handled the `Forward` message. */
@@ -83,7 +90,7 @@ export interface MemberStatus {
   readonly version?: string | null;
 }
 
-/** Asks the leader for the list of members, or for the removal of one. */
+/** Asks the leader to transfer leadership (`transferTerm`), to remove a member (`remove`), or else to list the members. */
 export interface MembersRequest extends Addressed {
   readonly type: "MembersRequest";
   readonly call: number;
@@ -103,11 +110,14 @@ export interface MembersResponse extends Addressed {
   readonly members?: readonly MemberStatus[];
   /** The store id of the member to remove. The requester must repeat its request with this store id. */
   readonly storeId?: string;
-  /** Why the leader rejects this request permanently, or null if a retry may succeed. */
+  /**
+   * Why the leader rejects the request, or null if it is complete or still pending. A rejection ends the request, except that
+   * `member-unreachable` is retried for a while (membership/member-requests.ts).
+   */
   readonly problem: string | null;
 }
 
-/** Asks the leader to restart timers (timers/leader-timers.ts). */
+/** Asks the leader to restart timers (timers/leader-timers.ts), or to delete expired keys (store/expiry). */
 export interface RenewRequest extends Addressed {
   readonly type: "RenewRequest";
   readonly call: number;

@@ -15,8 +15,10 @@ export interface Neighbors {
 
 /** The send queues to the peers (shared/peers). */
 export interface Outbox {
-  /** Queues a message. `afterWrite`: it has waited for a write, which is now durable. */
-  post(message: NodeMessage, afterWrite: boolean): void;
+  /** Queues a message. */
+  post(message: NodeMessage): void;
+  /** Queues a message that has waited for a write, which is now durable. */
+  postAfterWrite(message: NodeMessage): void;
   /** Starts an RPC for every queue that has messages and may send now. */
   flush(now: number): void;
   /** When `flush` can next start an RPC that is waiting for its time. */

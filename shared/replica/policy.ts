@@ -47,11 +47,15 @@ export interface Policy {
 
 export type PreparedRead = Omit<ReadPoint, "ordinal" | "term" | "leader">;
 
+/** Tells the router when the leader may run the next handler. */
 interface HandlerPace {
   /** The total cost of the handlers so far (state-machine/work.ts). */
   readonly work: number;
-  /** Whether no command may be routed until entries are applied. */
+  /** Backpressure: too many changes are unapplied. All commands stay queued, including forwarded ones. */
   readonly isPaused: boolean;
-  /** Whether this node's own commands must wait until entries are applied. Forwarded ones are refused meanwhile. */
+  /**
+   * A barrier: a handler would see stale state until earlier entries are applied. This node's own commands stay queued.
+   * Forwarded ones are refused, and their senders retry.
+   */
   readonly isWaiting: boolean;
 }

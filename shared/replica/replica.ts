@@ -135,6 +135,7 @@ export class Replica {
     settleClaim(this.#parts, "runs");
     turns.schedule();
     if (!services.usesHostAlarm) options.onAlarmTime?.(null);
+    // Entries beyond the stored commit index show that the node was evicted while it was active.
     if (lifecycle.defersFlush && applier.applied < log.lastIndex) turns.wake();
     return true;
   }

@@ -38,7 +38,7 @@ export class RequestChecks {
     return waiting >= MAX_WAITING ? overloadedError(waiting) : null;
   }
 
-  /** Throws if the node does not serve this kind of request now. */
+  /** Throws if the node does not serve this kind of request now. `outcome` goes into the error. */
   require(kind: RequestKind, outcome: "none" | "unknown"): void {
     const blocker = this.#parts.availability.blockerOf(kind);
     if (blocker === null) return;

@@ -17,7 +17,7 @@ export interface RequestOptions {
   readonly mayWait?: boolean;
   /** @internal With `mayWait`: identifies a connection that can carry several writes at once. Its writes keep their order. */
   readonly connection?: object | undefined;
-  /** @internal With `mayWait`: the write has just left the node's write queue, after this time. */
+  /** @internal Set only by the write queue, as the write leaves it: the time spent there. The write is not queued again. */
   readonly waitedMs?: number;
   /** @internal With `mayWait`: gets the time that the write spends in the write queue. */
   readonly timing?: RequestTiming | undefined;
@@ -28,6 +28,7 @@ export interface RequestTiming {
   readonly startedAt: number;
   /** When its body had arrived. */
   receivedAt: number;
+  /** The time spent in the write queue. */
   queuedMs: number;
 }
 
@@ -63,7 +64,11 @@ export interface ReadPoint {
   readonly leader: NodeId;
   /** @internal If above 0, the caller must skip the keys that expire at or before this time. */
   readonly expiredUpTo?: number;
-  /** @internal For a read of named keys: call it for more keys, or after a wait in which a put that had already expired may be applied. */
+  /**
+   * @internal For a read of named keys: has those of `keys` deleted that had expired when the read was prepared. Call it
+   * before reading further keys. Also call it after a blocking wait, during which an already expired put may have been
+   * applied.
+   */
   readonly recheck?: (keys: readonly KeyRange[]) => Promise<void>;
 }
 
@@ -124,7 +129,10 @@ export interface KeyRange {
     readonly after: string | null;
     readonly isReverse: boolean;
   } | null;
-  /** Whether keys of the page may be deleted before it is read. A search must then go on to the prefix's end. */
+  /**
+   * Whether an unapplied command may delete keys of the page. Later keys would then move into the page, so the search for
+   * expired keys must continue to the end of the prefix.
+   */
   readonly mayShrink?: () => boolean;
   /** The reader sees only the prefix's keys that have changed after this index, so a search may skip the others. */
   readonly changedAfter?: number | undefined;

@@ -3,9 +3,18 @@ import type { Configuration, LogIndex, NodeId } from "../raft/types.ts";
 import type { NodeMessage } from "./messages.ts";
 import type { RpcFailed } from "./turns.ts";
 
+/** For `dueAt`, `pollAt` and `awaitedIndex`: the service is not called. */
+export const NEVER: number = Number.POSITIVE_INFINITY;
+/** For `dueAt`: `run` is called as soon as possible. */
+export const AT_ONCE: number = Number.NEGATIVE_INFINITY;
+/** For `pollAt`: `poll` is called in every turn. */
+export const EVERY_TURN: number = Number.NEGATIVE_INFINITY;
+/** For `awaitedIndex`: `applied` is called in every turn, even if no entry was applied. */
+export const ANY_INDEX: LogIndex = 0;
+
 /** What happens at a replica. A peer's message is an event too, under the name of its type. */
 interface ReplicaEvents extends MessageEvents {
-  /** The leader, the term or this node's leadership has changed. */
+  /** The leader, the term or this node's leadership has changed. Also fires in the first turn. */
   leader(change: { readonly isSameTerm: boolean }, now: number): void;
   /** The node has quiesced. This may be its last turn before it is evicted. */
   quiesced(now: number): void;
@@ -25,6 +34,7 @@ interface ReplicaEvents extends MessageEvents {
   applyingStopped(): void;
   /** A follower lacks an entry that it had acknowledged. */
   followerLostEntry(follower: NodeId, index: LogIndex): void;
+  /** An RPC from a send queue has ended without a usable response. */
   rpcFailed(failure: RpcFailed, now: number): void;
   /** The disk space is up to date: ten times a second, and in each turn of a quiesced node. */
   diskMeasured(now: number): void;
@@ -48,9 +58,8 @@ export type ErrorOf = (outcome: "none" | "unknown") => RaftLiteError;
 export type EventHandlers = Partial<ReplicaEvents>;
 
 /**
- * A feature that runs in the replica's loop. It declares only the members that it needs. Times are monotonic, and Infinity
- * means never. The loop reads the numbers in every turn, so plain fields are cheapest. After changing one outside a turn,
- * call `Turns.schedule`.
+ * A feature that runs in the replica's loop. It declares only the members that it needs. Times are monotonic. The loop reads
+ * the numbers in every turn, so plain fields are cheapest. After changing one outside a turn, call `Turns.schedule`.
  */
 export interface Service {
   readonly on?: EventHandlers;
@@ -79,8 +88,8 @@ export class Services {
   #running: readonly Having<"dueAt" | "run">[] = [];
   #polling: readonly Having<"pollAt" | "poll">[] = [];
   #awaiting: readonly Having<"awaitedIndex" | "applied">[] = [];
-  #holding: readonly Having<"waiting">[] = [];
-  #wakeful: readonly Having<"keepsAwake">[] = [];
+  #withRequests: readonly Having<"waiting">[] = [];
+  #keepingAwake: readonly Having<"keepsAwake">[] = [];
   #handlers = new Map<string, Handler[]>();
 
   attach<Attached extends Service>(service: Attached): Attached {
@@ -101,8 +110,8 @@ export class Services {
     this.#running = having("run");
     this.#polling = having("poll");
     this.#awaiting = having("applied");
-    this.#holding = having("waiting");
-    this.#wakeful = having("keepsAwake");
+    this.#withRequests = having("waiting");
+    this.#keepingAwake = having("keepsAwake");
     this.#handlers = new Map();
     for (const { on } of having("on"))
       for (const [event, handler] of Object.entries(on))
@@ -128,7 +137,7 @@ export class Services {
   }
 
   get dueAt(): number {
-    let dueAt = Number.POSITIVE_INFINITY;
+    let dueAt = NEVER;
     for (const service of this.#timed) dueAt = Math.min(dueAt, service.dueAt);
     return dueAt;
   }
@@ -147,11 +156,11 @@ export class Services {
 
   get waiting(): number {
     let waiting = 0;
-    for (const service of this.#holding) waiting += service.waiting;
+    for (const service of this.#withRequests) waiting += service.waiting;
     return waiting;
   }
 
   get keepsAwake(): boolean {
-    return this.#wakeful.some((service) => service.keepsAwake);
+    return this.#keepingAwake.some((service) => service.keepsAwake);
   }
 }

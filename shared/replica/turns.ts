@@ -52,6 +52,7 @@ export class Turns {
   readonly #load: Load;
   #input: LoopInput[] = [];
   #isScheduled = false;
+  /** When the scheduled turn began to wait for the event loop. */
   #waitsSince = 0;
 
   constructor(host: Host, raft: RaftReader, load: Load) {

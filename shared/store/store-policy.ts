@@ -34,6 +34,7 @@ export class StorePolicy implements Policy {
       this.#expiry ??= new Expiry(this.#parts);
   }
 
+  /** At a new leader, logs the notice of `Admission`, if it has one. */
   #logNotice(): void {
     const { kind, raft, reporter } = this.#parts;
     const message = raft.role === "Leader" ? kind.admission.notice : null;

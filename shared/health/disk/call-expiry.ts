@@ -49,13 +49,15 @@ export class CallExpiry {
     if (!diskQuota.isFull && clusterSpace.majorityHasSpace()) return;
     const { calls } = applier.dedup;
     const expired = calls.size - calls.countBeyond(logClock.entryTime);
+    // Restart the backoff whenever the number changes: more keys have expired, or the last entry has freed some.
     if (expired > 0 && expired !== this.#expired) {
       this.#appendAt = now;
       this.#pauseMs = POLL_EVERY_MS;
     }
     this.#expired = expired;
+    // A follower with a full disk may still hold keys that this node has forgotten.
     const mayFreeSpace = expired > 0 || directory.known.reports.isAnyFull;
-    if (now < this.#appendAt || !mayFreeSpace || !diskQuota.fits(0, true)) return;
+    if (now < this.#appendAt || !mayFreeSpace || !diskQuota.fitsDeletion(0)) return;
     if (!core.appendNoop(now)) return;
     this.#pauseMs *= 2;
     this.#appendAt = this.#pauseMs > MAX_CALL_MS ? Number.POSITIVE_INFINITY : now + this.#pauseMs;

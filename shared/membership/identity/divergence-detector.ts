@@ -124,7 +124,7 @@ export class DivergenceDetector {
     if (index <= leaderCommit) this.#recordDivergence(from, index);
     else {
       this.#undecided = { peer: from, index };
-      this.#parts.outbox.post({ type: "LogsDiffer", from: id, to: from, term, index }, false);
+      this.#parts.outbox.post({ type: "LogsDiffer", from: id, to: from, term, index });
     }
     return null;
   }
@@ -204,11 +204,12 @@ export class DivergenceDetector {
     if (differs && !this.#acceptsReplacement(index)) this.#recordDivergence(from, index);
   }
 
+  /** At the leader, handles a mismatch at `index` by the rules in the class comment. */
   #decide(follower: NodeId, index: LogIndex): void {
     const { id, outbox, raft } = this.#parts;
     if (index <= raft.commitIndex) {
       const fingerprint = this.#own.at(index);
-      outbox.post({ type: "LogsDiffer", from: id, to: follower, term: raft.term, index, fingerprint }, false);
+      outbox.post({ type: "LogsDiffer", from: id, to: follower, term: raft.term, index, fingerprint });
     } else if (index > raft.leadsFrom) this.#rollbackDetector.recordLostEntry(follower, index);
     else this.#undecided = { peer: follower, index };
   }

@@ -27,8 +27,8 @@ const HEAD_AT = 5;
 
 const JSON_MESSAGE = 0;
 /** The estimated overhead of an entry or a command, beyond its payload. */
-const headerBytes = 64;
-const messageBytes = 192;
+const HEADER_BYTES = 64;
+const MESSAGE_BYTES = 192;
 
 const utf8 = new TextEncoder();
 
@@ -44,7 +44,7 @@ export function packExchange(head: ExchangeHead, messages: readonly NodeMessage[
     packedHead = utf8.encode(JSON.stringify(head));
     packedHeads.set(head, packedHead);
   }
-  let expected = packedHead.length + headerBytes;
+  let expected = packedHead.length + HEADER_BYTES;
   for (const message of messages) expected += expectedBytes(message);
   const writer = new PackedWriter(expected);
   writer.byte(MAGIC);
@@ -62,11 +62,11 @@ export function packExchange(head: ExchangeHead, messages: readonly NodeMessage[
 }
 
 function expectedBytes(message: NodeMessage): number {
-  let expected = messageBytes;
+  let expected = MESSAGE_BYTES;
   if (message.type === "AppendEntries") {
-    for (const { size } of message.entries) expected += size + headerBytes;
+    for (const { size } of message.entries) expected += size + HEADER_BYTES;
   } else if (message.type === "Forward") {
-    for (const { bytes } of message.commands) expected += bytes.length + headerBytes;
+    for (const { bytes } of message.commands) expected += bytes.length + HEADER_BYTES;
   } else if (message.type === "SnapshotPart") {
     expected += message.bytes.length;
   }
@@ -97,8 +97,8 @@ export class KnownHeads {
 
   /** Caches a decoded header. Long headers are not cached, because any sender could otherwise fill the memory with them. */
   add(bytes: Uint8Array, head: Introduction): void {
-    if (bytes.length > maxKnownHeadBytes) return;
-    if (this.#heads.unshift({ bytes: bytes.slice(), head }) > maxKnownHeads) this.#heads.pop();
+    if (bytes.length > MAX_KNOWN_HEAD_BYTES) return;
+    if (this.#heads.unshift({ bytes: bytes.slice(), head }) > MAX_KNOWN_HEADS) this.#heads.pop();
   }
 
   clear(): void {
@@ -107,9 +107,9 @@ export class KnownHeads {
 }
 
 /** The cache's capacity: enough for a cluster's nodes and a few transient senders. */
-const maxKnownHeads = 16;
+const MAX_KNOWN_HEADS = 16;
 /** The size of the largest header that is cached. Names and addresses take a few hundred bytes. */
-const maxKnownHeadBytes = 4096;
+const MAX_KNOWN_HEAD_BYTES = 4096;
 
 function unpack(
   bytes: Uint8Array,

@@ -6,6 +6,7 @@ import type { ReplicaOptions } from "../../replica/options.ts";
 import type { Clock } from "../../replica/ports.ts";
 import type { Reads } from "../../replica/reads/reads.ts";
 import type { EventHandlers, Service, Services } from "../../replica/services.ts";
+import { EVERY_TURN, NEVER } from "../../replica/services.ts";
 import type { Applier } from "../../replica/state-machine/applier.ts";
 import { bugText } from "../../replica/state-machine/bug-text.ts";
 import { CLOCK_POLL_MS, CONFIRM_MS, HostAlarm } from "../../replica/timers/host-alarm.ts";
@@ -108,7 +109,7 @@ export class Alarms implements Service {
     const { options, clock } = this.#parts;
     if (this.#run !== null) return this.#run.deadline;
     const alarm = this.#alarm;
-    if (options.onAlarmTime !== undefined || alarm === null || !this.#leads) return Number.POSITIVE_INFINITY;
+    if (options.onAlarmTime !== undefined || alarm === null || !this.#leads) return NEVER;
     const waitMs = alarm.ringAt - clock.wallTime();
     return Math.max(this.#restsUntil, waitMs > 0 ? clock.now() + Math.min(waitMs, CLOCK_POLL_MS) : 0);
   }
@@ -123,7 +124,7 @@ export class Alarms implements Service {
   get pollAt(): number {
     const { role, term } = this.#parts.raft;
     const hasWork = role === "Leader" && (this.#reviewedTerm !== term || this.#own?.isLogged === false);
-    return hasWork ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
+    return hasWork ? EVERY_TURN : NEVER;
   }
 
   poll(now: number): void {

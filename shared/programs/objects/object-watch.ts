@@ -1,6 +1,7 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
 import type { Service } from "../../replica/services.ts";
+import { ANY_INDEX, EVERY_TURN } from "../../replica/services.ts";
 import type { Applier } from "../../replica/state-machine/applier.ts";
 import { bugText } from "../../replica/state-machine/bug-text.ts";
 import type { Fitness } from "../../replica/state-machine/fitness.ts";
@@ -18,8 +19,8 @@ interface WatchParts {
 /** Follows an object's applied state: logs why the program cannot read it, and the warnings about its costs. */
 export class ObjectWatch implements Service {
   /** A read may cause a warning too, so no event covers them all. */
-  readonly pollAt: number = Number.NEGATIVE_INFINITY;
-  awaitedIndex: LogIndex = 0;
+  readonly pollAt: number = EVERY_TURN;
+  awaitedIndex: LogIndex = ANY_INDEX;
   readonly #parts: WatchParts;
   #reported: string | null = null;
 

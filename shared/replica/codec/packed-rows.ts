@@ -33,7 +33,7 @@ function writeValue(writer: PackedWriter, value: SqlBinding): void {
   }
 }
 
-/** Reads the rows that `writeRows` wrote. Throws `bad-message`. */
+/** Reads the rows that `writeRows` wrote. For `isTagged`, see `TableRows`. Throws `bad-message`. */
 export function readRows(reader: PackedReader, isTagged: boolean): TableRows {
   const table = reader.text();
   const columns = reader.list(() => reader.text());

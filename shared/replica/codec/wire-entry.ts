@@ -158,7 +158,7 @@ const HAS_ORIGIN = 0x10;
 /** Caches the packed bytes of an array of entries, because the same array is sent to every follower. */
 const packedEntries = new WeakMap<readonly LogEntry[], Uint8Array>();
 /** Arrays with fewer entries than this are not cached: packing them again is faster than the lookup. */
-const minKept = 4;
+const MIN_CACHED_ENTRIES = 4;
 
 export function packEntries(entries: readonly LogEntry[], writer: PackedWriter): void {
   const packed = packedEntries.get(entries);
@@ -167,7 +167,7 @@ export function packEntries(entries: readonly LogEntry[], writer: PackedWriter):
     return;
   }
   const written = writer.written(() => packEach(entries, writer));
-  if (entries.length >= minKept) packedEntries.set(entries, written);
+  if (entries.length >= MIN_CACHED_ENTRIES) packedEntries.set(entries, written);
 }
 
 function packEach(entries: readonly LogEntry[], writer: PackedWriter): void {

@@ -11,6 +11,7 @@ import type { LogTail } from "../log/log-tail.ts";
 import type { PeerFacts } from "../neighbors.ts";
 import type { ReplicaOptions } from "../options.ts";
 import type { Clock } from "../ports.ts";
+import { EVERY_TURN } from "../services.ts";
 import type { Backups } from "../snapshots/backups.ts";
 import type { SnapshotSender } from "../snapshots/snapshot-sender.ts";
 import type { Applier } from "../state-machine/applier.ts";
@@ -62,9 +63,15 @@ const LOG_SHARE_OF_DATABASE = 1 / 64;
  */
 const KEPT_SHARE = 1 / 8;
 
+/** A round is postponed unless it can remove this fraction of the applied entries since the last round. */
+const MIN_REMOVED_SHARE = 1 / 4;
+/** If the needed entries are unknown, the next attempt waits until the log has grown by this fraction. */
+const BACKOFF_GROWTH_SHARE = 1 / 8;
+
 /** Why a round begins: the log has grown, or space is to be freed. */
 type CompactionCause = "growth" | "space";
 
+/** The phases of a round, in order. Only a space round has the phase `release`. */
 type CompactionPhase =
   | { readonly name: "idle" }
   | { readonly name: "due"; readonly cause: CompactionCause }
@@ -93,7 +100,7 @@ const IDLE: CompactionPhase = { name: "idle" };
  */
 export class Compaction {
   /** `poll` has nothing to do before this time, unless the node is quiesced. A flush ends the pause. */
-  pollAt: number = Number.NEGATIVE_INFINITY;
+  pollAt: number = EVERY_TURN;
   readonly #parts: CompactionParts;
   readonly #peerFacts: PeerFacts;
   readonly #snapshotSender: SnapshotSender;
@@ -124,12 +131,12 @@ export class Compaction {
   };
   /**
    * The last compaction round that ran to free space: the applied index at its start, its start time, and the end of the
-   * pause after it.
+   * pause after it. `pauseUntil` is Infinity while that round runs.
    */
   #forSpace = { applied: 0, begunAt: 0, pauseUntil: Number.NEGATIVE_INFINITY };
   /**
    * Set if the last compaction round could not free all the space that it should have, for example because a follower still
-   * needed entries. Another round begins when the entries up to this index may be removed.
+   * needed entries. Another round begins when the entries up to this index may be removed; with 0, in any case.
    */
   #unfinished: LogIndex | null = null;
 
@@ -184,23 +191,23 @@ export class Compaction {
   /** Decides whether a compaction round is due, or continues the search for needed entries. */
   poll(now: number): void {
     this.#decide(now);
-    this.pollAt = this.isIdle ? now + PRESSED_RETRY_MS : Number.NEGATIVE_INFINITY;
+    this.pollAt = this.isIdle ? now + PRESSED_RETRY_MS : EVERY_TURN;
   }
 
   #decide(now: number): void {
     this.#retention.poll(now);
-    if (this.#snapshotSender.areRead && (this.#logPresses || this.#isMuchFreed)) {
+    if (this.#snapshotSender.areRead && (this.#isLogCrowdingDisk || this.#isMuchFreed)) {
       this.#snapshotSender.endIdle(now, (follower) => this.#peerFacts.canReach(follower));
     }
     if (!this.isIdle) this.#continueRound(now);
     if (this.#phase.name !== "idle" || !this.#mayBegin) return;
-    const cause = this.#cause(now);
+    const cause = this.#checkDue(now);
     if (cause !== null) this.#phase = { name: "due", cause };
   }
 
   #continueRound(now: number): void {
     // A space round must wait for this round, so hurry.
-    if (this.#logPresses || this.#isMuchFreed || this.#parts.diskQuota.isFull) this.#pace.end();
+    if (this.#isLogCrowdingDisk || this.#isMuchFreed || this.#parts.diskQuota.isFull) this.#pace.end();
     this.#pace.poll(now);
     const phase = this.#phase;
     if (phase.name === "search" && !this.#pace.isResting) this.#pace.step(() => this.#search(phase.steps));
@@ -209,11 +216,13 @@ export class Compaction {
   get #mayBegin(): boolean {
     const { log, raft, applier } = this.#parts;
     if (log.applied < this.#notBefore || this.#areCopiesRead || applier.problem !== null) return false;
+    // Followers that need removed entries get a snapshot, so all members must support snapshots.
     const clusterVersion = raft.configuration?.level ?? FIRST_CLUSTER_VERSION;
     return clusterVersion >= CLUSTER_VERSION_WITH_SNAPSHOTS && raft.configurationIndex <= log.applied;
   }
 
-  #cause(now: number): CompactionCause | null {
+  /** Returns why a round should begin now, or null. Starts the backoff `#blocked` if a round would remove too little. */
+  #checkDue(now: number): CompactionCause | null {
     const { log, raft, diskQuota, applier } = this.#parts;
     const { applied, pauseUntil } = this.#forSpace;
     const hasChanged = log.applied > applied;
@@ -224,16 +233,16 @@ export class Compaction {
     const unfinished = isRested || raft.quiet ? this.#unfinished : null;
     // Disk pressure matters only if a round could remove an entry. A round can reach the applied index minus 1, because it
     // first flushes all applied entries and always keeps the newest one.
-    const presses = applier.applied - 1 > log.start.index && this.#logPresses;
+    const isCrowding = applier.applied - 1 > log.start.index && this.#isLogCrowdingDisk;
     const hasGrown = this.#hasGrown;
-    if (unfinished === null && !presses && !hasGrown) return null;
+    if (unfinished === null && !isCrowding && !hasGrown) return null;
     const quiescedFrom = raft.quiet ? applier.replayFrom : null;
     if (now < this.#blocked.until && quiescedFrom === this.#blocked.quiescedFrom) return null;
     if (unfinished !== null && this.#heldFrom(now) >= unfinished) return "space";
-    const least = Math.max(1, (log.applied - log.start.index) / 4);
-    if (presses && this.#heldFrom(now) - log.start.index >= least) return "space";
-    if (hasGrown && this.#removable("growth", now) - log.start.index >= least) return "growth";
-    this.#blocked = { until: now + (presses ? PRESSED_RETRY_MS : RETRY_MS), quiescedFrom };
+    const minRemoved = Math.max(1, MIN_REMOVED_SHARE * (log.applied - log.start.index));
+    if (isCrowding && this.#heldFrom(now) - log.start.index >= minRemoved) return "space";
+    if (hasGrown && this.#removable("growth", now) - log.start.index >= minRemoved) return "growth";
+    this.#blocked = { until: now + (isCrowding ? PRESSED_RETRY_MS : RETRY_MS), quiescedFrom };
     return null;
   }
 
@@ -247,20 +256,22 @@ export class Compaction {
     );
   }
 
-  get #logPresses(): boolean {
+  get #isLogCrowdingDisk(): boolean {
     const { log, diskQuota } = this.#parts;
-    return log.bytes >= LOG_SHARE_OF_LEFT * diskQuota.left && log.bytes >= LOG_SHARE_OF_DATABASE * this.#used;
+    return (
+      log.bytes >= LOG_SHARE_OF_LEFT * diskQuota.left && log.bytes >= LOG_SHARE_OF_DATABASE * this.#usedBytes
+    );
   }
 
   get #isMuchFreed(): boolean {
     const freed = this.#parts.options.stateMachine.reclaimer?.freedBytes ?? 0;
     return (
       freed >= FREED_SHARE_OF_MIN_BYTES * this.#limits.leastBytes &&
-      freed >= FREED_SHARE_OF_DATABASE * this.#used
+      freed >= FREED_SHARE_OF_DATABASE * this.#usedBytes
     );
   }
 
-  get #used(): number {
+  get #usedBytes(): number {
     const { log, diskQuota } = this.#parts;
     return diskQuota.space?.used ?? log.start.bytes + log.bytes;
   }
@@ -328,7 +339,7 @@ export class Compaction {
     const { reclaimer } = options.stateMachine;
     // A state machine that lives in memory has a stored copy of its state, which still includes deleted data. Replace that
     // copy to free space, but only if the disk can hold the new copy in the write-ahead log meanwhile.
-    if (diskQuota.isFull && diskQuota.lacking(this.#used) === 0) applier.storeStateSoon();
+    if (diskQuota.isFull && diskQuota.lacking(this.#usedBytes) === 0) applier.storeStateSoon();
     this.#forSpace = { applied: log.applied, begunAt: clock.now(), pauseUntil: Number.POSITIVE_INFINITY };
     if (reclaimer === undefined) this.#endRelease();
     else this.#phase = { name: "release", steps: reclaimer.release() };
@@ -338,7 +349,7 @@ export class Compaction {
     const { diskQuota, options, clock } = this.#parts;
     // End the round if it would free too little. The size of a deleted key prefix is known only now that its keys have been
     // released.
-    if (!this.#isMuchFreed && !this.#logPresses && !diskQuota.isFull && this.#unfinished === null) {
+    if (!this.#isMuchFreed && !this.#isLogCrowdingDisk && !diskQuota.isFull && this.#unfinished === null) {
       this.#end();
       return;
     }
@@ -351,7 +362,8 @@ export class Compaction {
   #beginSearch(upTo: LogIndex): void {
     const { log, applier, raft, clock } = this.#parts;
     const steps = applier.neededEntries(upTo);
-    if (steps === null) this.#notBefore = log.applied + 1 + Math.floor((log.applied - log.start.index) / 8);
+    if (steps === null)
+      this.#notBefore = log.applied + 1 + Math.floor(BACKOFF_GROWTH_SHARE * (log.applied - log.start.index));
     if (steps === null || upTo === 0) {
       this.#end();
       return;
@@ -385,7 +397,8 @@ export class Compaction {
     this.#pace.end();
     this.#parts.diskQuota.pollSoon();
     const forSpace = this.#forSpace;
-    if (forSpace.pauseUntil < Number.POSITIVE_INFINITY) return;
+    const wasSpaceRound = forSpace.pauseUntil === Number.POSITIVE_INFINITY;
+    if (!wasSpaceRound) return;
     const now = this.#parts.clock.now();
     const pauseMs = Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (now - forSpace.begunAt)));
     forSpace.pauseUntil = now + pauseMs;

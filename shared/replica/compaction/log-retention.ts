@@ -72,14 +72,22 @@ export class LogRetention {
     let held = Number.POSITIVE_INFINITY;
     for (const { id, matchIndex, contactMs } of raft.view().peers) {
       const { last, at } = this.#progress.get(id)!;
-      if (contactMs === null || last < log.start.index || now - at >= this.#limits.followerPatienceMs)
-        continue;
+      const needsSnapshot = last < log.start.index;
+      const isGivenUp = contactMs === null || now - at >= this.#limits.followerPatienceMs;
+      if (needsSnapshot || isGivenUp) continue;
       const answers = contactMs < raft.electionTimeoutMs() && this.#peerFacts.canReach(id);
-      const isCatchingUp = now - at < STUCK_MS && (answers || last > matchIndex);
+      const isInstallingSnapshot = last > matchIndex;
+      const isCatchingUp = now - at < STUCK_MS && (answers || isInstallingSnapshot);
       if (isCatchingUp || !(wantsSpace || raft.quiet)) held = Math.min(held, last);
     }
-    const share = (log.lastIndex - held) / (log.lastIndex - log.start.index);
-    const isTooMuch = share * log.bytes > Math.max(this.#limits.followerBytes, log.start.bytes / 2);
-    return isTooMuch ? Number.POSITIVE_INFINITY : held;
+    return this.#isTooMuchAfter(held) ? Number.POSITIVE_INFINITY : held;
+  }
+
+  /** Whether the entries after `index` exceed `CompactionLimits.followerBytes` and half of the compacted data. */
+  #isTooMuchAfter(index: LogIndex): boolean {
+    const { log } = this.#parts;
+    // The estimate assumes entries of equal size.
+    const share = (log.lastIndex - index) / (log.lastIndex - log.start.index);
+    return share * log.bytes > Math.max(this.#limits.followerBytes, log.start.bytes / 2);
   }
 }

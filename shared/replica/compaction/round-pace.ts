@@ -33,6 +33,7 @@ export class RoundPace {
   /** The end of the current rest, as of the last `poll`. Infinity if the round is not resting. */
   deadline: number = Number.POSITIVE_INFINITY;
   readonly #parts: PaceParts;
+  /** By how many bytes the log may grow before the round stops resting. 0 if the round does not rest. */
   #allowance = 0;
   /** The log's size at the start of the round, minus what the round has compacted. */
   #oldBytes = 0;
@@ -76,8 +77,9 @@ export class RoundPace {
   poll(now: number): void {
     const { log, raft } = this.#parts;
     const grown = Math.max(0, log.bytes - this.#oldBytes);
-    const unused = grown < this.#allowance && !raft.quiet ? 1 - grown / this.#allowance : 0;
-    const restsUntil = this.#stepEndedAt + unused * this.#restMs;
-    this.deadline = unused > 0 && restsUntil > now ? restsUntil : Number.POSITIVE_INFINITY;
+    // A fraction, from 1 at the start of the round down to 0.
+    const allowanceLeft = grown < this.#allowance && !raft.quiet ? 1 - grown / this.#allowance : 0;
+    const restsUntil = this.#stepEndedAt + allowanceLeft * this.#restMs;
+    this.deadline = allowanceLeft > 0 && restsUntil > now ? restsUntil : Number.POSITIVE_INFINITY;
   }
 }

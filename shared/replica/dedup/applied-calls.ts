@@ -43,6 +43,9 @@ type StoredCall = [id: string, index: LogIndex, mark: number, outcome?: string];
  */
 const METHOD_CALL = /^([0-9a-f]{16,32}-\d+)-[0-9a-z]+$/;
 
+/** The length of a `StoredCall` that has no outcome. */
+const WITHOUT_OUTCOME = 3;
+
 /** Calls that are stored in one row, and forgotten together. */
 interface CallRow {
   readonly name: string;
@@ -145,7 +148,7 @@ export class AppliedCalls {
       if (this.#calls.size > MAX_BUSY_CALLS && this.#rows.size % ROWS_PER_DROP === 0) this.#dropIfBusy();
     }
     // `RESULTS_ROW` can hold results of forgotten calls. After a rollback, its results can be older or newer than the others.
-    const known = large.filter(({ id }) => this.#find(id) !== undefined);
+    const known = large.filter(({ id }) => this.#findOrReload(id) !== undefined);
     known.sort((a, b) => this.indexOf(a.id)! - this.indexOf(b.id)!);
     for (const { id, text, row } of known) {
       this.#largeResults.add(id, text, row, "stored");
@@ -156,7 +159,7 @@ export class AppliedCalls {
   /** Makes the calls of a stored row known, and removes their large outcomes from them. */
   #remember(calls: StoredCall[]): StoredCall[] {
     for (const call of calls) {
-      if (hasLargeOutcome(call)) call.length = 3;
+      if (hasLargeOutcome(call)) call.length = WITHOUT_OUTCOME;
       this.#keep(call);
     }
     return calls;
@@ -228,7 +231,8 @@ export class AppliedCalls {
     this.#forgetHashes(name);
   }
 
-  #find(id: string): StoredCall | undefined {
+  /** Looks a call up. First reloads each dropped row that has the id's hash. */
+  #findOrReload(id: string): StoredCall | undefined {
     if (this.#dropped.size > 0 && !this.#calls.has(id)) {
       const hash = hashOf(id);
       if (this.#droppedHashes?.has(hash) === false) return undefined;
@@ -247,25 +251,25 @@ export class AppliedCalls {
 
   /** Returns the index of the entry that applied the call, or undefined if there is none or the id is forgotten. */
   indexOf(id: string): LogIndex | undefined {
-    return this.#find(id)?.[1];
+    return this.#findOrReload(id)?.[1];
   }
 
   /** Returns the fingerprint of the write that was applied with this id. */
   fingerprintOf(id: string): number {
-    const mark = this.#find(id)?.[2] ?? 0;
+    const mark = this.#findOrReload(id)?.[2] ?? 0;
     return mark < 0 ? -mark : (this.#unstored.get(id) ?? NO_FINGERPRINT);
   }
 
   /** Whether the client's key in this id was used under another id: for another method of an object, or on another route. */
   isKeyTaken(id: string): boolean {
-    if (this.#find(id) !== undefined) return false;
+    if (this.#findOrReload(id) !== undefined) return false;
     const key = keyOf(id);
     return this.#methodKeys.has(key) || this.#calls.has(key);
   }
 
   /** Returns the call's outcome, or null if the call is unknown or its result is no longer kept. */
   outcomeOf(id: string): FirstOutcome | null {
-    const text = this.#find(id)?.[3] ?? this.#largeResults.get(id);
+    const text = this.#findOrReload(id)?.[3] ?? this.#largeResults.get(id);
     return text === undefined ? null : outcomeFromText(text);
   }
 
@@ -278,7 +282,7 @@ export class AppliedCalls {
   ): void {
     // Ignore an id that is already recorded. That happens at startup, when an in-memory state machine replays entries whose
     // idempotency keys were loaded from storage.
-    if (this.#find(id) !== undefined) return;
+    if (this.#findOrReload(id) !== undefined) return;
     const { index, ordinal, term, data } = entry;
     // No client knows a seed's id, so no retry asks for its result.
     const text = id.startsWith(SEED_MARK)
@@ -301,6 +305,7 @@ export class AppliedCalls {
     row.keptUntil = Math.max(row.keptUntil, now + keptMs);
   }
 
+  /** Returns the row for a new call, and starts a row if the current one is full. */
   #openRow(kind: "near" | "far", index: LogIndex, hasLargeResult: boolean): CallRow {
     this.#open[kind] ??= {};
     const open = this.#open[kind];
@@ -327,11 +332,14 @@ export class AppliedCalls {
     this.#largeResults.clear();
     for (const name of this.#dropped.keys()) this.#restore(name);
     for (const row of this.#rows.values()) {
-      if (row.state === "stored" && row.calls.some((call) => call.length > 3 || call[2] < 0))
+      if (
+        row.state === "stored" &&
+        row.calls.some((call) => call.length > WITHOUT_OUTCOME || hasFingerprint(call))
+      )
         row.state = "changed";
       for (const call of row.calls) {
-        call.length = 3;
-        if (call[2] < 0) call[2] = row.until;
+        call.length = WITHOUT_OUTCOME;
+        if (hasFingerprint(call)) call[2] = row.until;
       }
     }
   }
@@ -401,6 +409,10 @@ export class AppliedCalls {
   }
 }
 
+function hasFingerprint({ 2: mark }: StoredCall): boolean {
+  return mark < 0;
+}
+
 function hasLargeOutcome({ 3: outcome }: StoredCall): boolean {
   return outcome !== undefined && outcome.length > MAX_SMALL_OUTCOME;
 }
@@ -411,6 +423,7 @@ function largeResultsIn(name: string, items: readonly unknown[]): [id: string, t
   return (items as StoredCall[]).filter(hasLargeOutcome).map((call) => [call[0], call[3]!]);
 }
 
+/** Returns the client's key in an id (see `METHOD_CALL`). */
 function keyOf(id: string): string {
   // Most ids have only one hyphen.
   return id.includes("-", id.indexOf("-") + 1) ? (METHOD_CALL.exec(id)?.[1] ?? id) : id;

@@ -61,6 +61,7 @@ function isSmallJson(value: unknown, seen: object[]): boolean {
   if (typeof value !== "object" || value === null) return value === null || typeof value === "boolean";
   if (seen.includes(value) || seen.push(value) > MAX_SIMPLE_PARTS || "toJSON" in value) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
+  // A list of one item passes, and any longer list does not.
   const isSingle = prototype === Array.prototype && (value as unknown[]).length === 1;
   if (!isSingle && (prototype !== Object.prototype || Object.getOwnPropertySymbols(value).length > 0))
     return false;

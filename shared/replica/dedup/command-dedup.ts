@@ -253,7 +253,9 @@ function addToRanges(ranges: SequenceRange[], sequence: number): void {
 function forgetBelow(ranges: SequenceRange[], floor: number): void {
   if (floor <= 0) return;
   const lowest = ranges[0];
-  if (lowest !== undefined && lowest[0] === 0 && lowest[1] >= floor - 1) return;
+  const isMarked = lowest !== undefined && lowest[0] === 0 && lowest[1] >= floor - 1;
+  if (isMarked) return;
+  // Merge the range [0, floor - 1] with all ranges that overlap or touch it.
   let last = floor - 1;
   let merged = 0;
   while (merged < ranges.length && (ranges[merged] as SequenceRange)[0] <= last + 1) {

@@ -14,6 +14,7 @@ export const NO_FINGERPRINT = 0;
 
 /** Returns a fingerprint of 30 bits, which V8 keeps as a small integer on every platform. */
 export function fingerprintOf(schema: number, bytes: Uint8Array): number {
+  // `|| 1` avoids `NO_FINGERPRINT`.
   return crc32cOfBody(bytes, schema >>> 0) >>> 2 || 1;
 }
 

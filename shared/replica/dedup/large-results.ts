@@ -8,6 +8,7 @@ interface LargeResult {
   readonly bytes: number;
   /** null if the result is only in its row, or is removed. */
   text: string | null;
+  /** `new`: no flush has seen it yet. `in-memory`: it is not in storage, and never will be again. */
   state: "new" | "stored" | "in-memory" | "removed";
 }
 
@@ -34,6 +35,7 @@ export class LargeResults {
   readonly #read: ReadResults;
   readonly #maxBytes: number;
   #bytes = 0;
+  /** Whether results or rows were added or removed since the last `selectStored`. */
   #hasChanged = false;
 
   constructor(maxBytes: number, read: ReadResults) {
@@ -111,30 +113,44 @@ export class LargeResults {
   }
 
   /**
-   * Chooses the new results that a flush stores. Returns the names of the stored rows whose large results it must remove. The
-   * rows that were deleted since the last flush are among them.
+   * Decides which results are in storage after this flush, and updates their states. Returns the names of the stored rows
+   * whose large results the flush must remove, including rows that were deleted since the last flush.
    */
   selectStored(): string[] {
     if (!this.#hasChanged) return [];
     this.#hasChanged = false;
-    const needed = new Set<string>();
+    const neededRows = this.#markNewestAsStored();
+    this.#keepOthersInMemory(neededRows);
+    const outdated = [...this.#rows].filter((row) => !neededRows.has(row));
+    this.#rows = neededRows;
+    return outdated;
+  }
+
+  /** Marks the newest results that fit into `MAX_STORED_BYTES`. Returns the names of their rows. */
+  #markNewestAsStored(): Set<string> {
+    const rows = new Set<string>();
     let room = MAX_STORED_BYTES;
     for (const result of this.#recent.toReversed()) {
       if (result.state === "removed") continue;
       room -= result.bytes;
       if (room < 0) break;
       result.state = "stored";
-      needed.add(result.row);
+      rows.add(result.row);
     }
-    this.#recent = this.#recent.filter((result) => {
-      if (result.state === "removed") return false;
-      if (result.state === "stored" && needed.has(result.row)) return true;
-      if (result.text === null) this.#restore(result.row);
-      result.state = "in-memory";
-      return false;
-    });
-    const outdated = [...this.#rows].filter((row) => !needed.has(row));
-    this.#rows = needed;
-    return outdated;
+    return rows;
+  }
+
+  /** Reduces `#recent` to the results that are stored in `neededRows`. The others stay only in memory. */
+  #keepOthersInMemory(neededRows: ReadonlySet<string>): void {
+    const stored: LargeResult[] = [];
+    for (const result of this.#recent) {
+      if (result.state === "stored" && neededRows.has(result.row)) stored.push(result);
+      else if (result.state !== "removed") {
+        // Reload a dropped text while its row still has it.
+        if (result.text === null) this.#restore(result.row);
+        result.state = "in-memory";
+      }
+    }
+    this.#recent = stored;
   }
 }

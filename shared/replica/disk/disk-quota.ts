@@ -1,6 +1,7 @@
 import { FOR_VALUES } from "../../text/disk-notice.ts";
 import { sizeText } from "../../text/size-text.ts";
 import type { DiskSpace } from "../ports.ts";
+import { EVERY_TURN } from "../services.ts";
 
 /**
  * The upper limit of the disk reserve, which is the free space that new values may not use. It is enough for the Node host's
@@ -9,6 +10,8 @@ import type { DiskSpace } from "../ports.ts";
 const MAX_RESERVE_BYTES = 128 << 20;
 /** The fraction of the disk reserve that delete commands may use. The rest is kept for storing terms and votes. */
 const FOR_DELETIONS = 0.75;
+/** A full disk stays full until this fraction of the reserve fits besides the largest refused command. */
+const HYSTERESIS_SHARE = 1 / 8;
 const POLL_EVERY_MS = 100;
 /** A command is written twice: to the write-ahead log, and from there to the database. */
 const WRITTEN_TIMES = 2;
@@ -32,7 +35,7 @@ export function lackingSpaceText(bytes: number): string {
  */
 export class DiskQuota {
   /** When the next measurement is due. */
-  pollAt: number = Number.NEGATIVE_INFINITY;
+  pollAt: number = EVERY_TURN;
   /** The bytes that the file system lacks for the snapshot that this node needs (snapshots/snapshot-receiver.ts). */
   lackingForSnapshot = 0;
   readonly #readSpace: (() => DiskSpace) | undefined;
@@ -114,23 +117,27 @@ export class DiskQuota {
   }
 
   /**
-   * Whether the disk has space for a command of this size. `deletes` is true for a command that only deletes. Once a value
-   * has been rejected, smaller values are rejected too, so that the state does not flap between full and not full.
+   * Returns whether a command that writes values may be appended. If it does not fit, the disk becomes full: smaller values
+   * are then rejected too, so that the state does not flap.
    */
-  fits(bytes: number, deletes: boolean): boolean {
-    if (deletes) return bytes <= this.#forDeletions;
+  admitValues(bytes: number): boolean {
     if (bytes > this.#forValues) this.#becomeFull(bytes);
     return !this.#isFull;
   }
 
+  /** Whether the disk has space for a command that only deletes. It may use a part of the reserve. */
+  fitsDeletion(bytes: number): boolean {
+    return bytes <= this.#forDeletions;
+  }
+
   #becomeFull(refusedBytes: number): void {
     this.#isFull = true;
-    this.#enough = Math.max(this.#enough, refusedBytes + this.#reserve / 8);
+    this.#enough = Math.max(this.#enough, refusedBytes + HYSTERESIS_SHARE * this.#reserve);
   }
 
   /** Makes the next `poll` read the disk space, because much was written or freed. */
   pollSoon(): void {
-    this.pollAt = Number.NEGATIVE_INFINITY;
+    this.pollAt = EVERY_TURN;
   }
 
   /** Reserves the space for a command that will be written. */

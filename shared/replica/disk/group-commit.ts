@@ -6,6 +6,7 @@ import type { ExcusedTime } from "./excused-time.ts";
 
 /** A write that the Raft instance has requested, with the entries in their stored form. */
 export interface QueuedWrite {
+  /** The core numbers its writes from 1. */
   readonly number: number;
   readonly hardState?: HardState | undefined;
   readonly leader?: NodeId | undefined;
@@ -61,6 +62,7 @@ export class GroupCommit {
     return this.#queue.length === 0;
   }
 
+  /** The number of groups that were started. */
   get groups(): number {
     return this.#groups;
   }

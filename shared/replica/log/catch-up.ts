@@ -32,8 +32,9 @@ export class CatchUp {
   #heard: { readonly term: Term; at: number } = { term: 0, at: 0 };
   /** The highest index that this node should have applied, according to this leader. null: the leader has not reported it yet. */
   #announcedDue: LogIndex | null = null;
+  /** The last turn in which this node was caught up. */
   #caughtUpAt: number | null = null;
-  #isTakenIn = false;
+  #hasAppliedOwnJoin = false;
   /** No client's command has reached the state, and the cluster was not restored from a backup. */
   #isEmpty = true;
 
@@ -58,8 +59,8 @@ export class CatchUp {
     const announcedDue = raft.role === "Leader" ? 0 : this.#announcedDue;
     // A node normally has one election timeout to apply a committed entry before it counts as behind. Entries that were in
     // its log before the restart get no such grace period, even if it has only just learned that they are committed.
-    const old = Math.min(view.commitIndex, this.#lastIndexAtStart);
-    return announcedDue === null ? null : Math.max(announcedDue, old, this.pastCommit);
+    const committedFromBefore = Math.min(view.commitIndex, this.#lastIndexAtStart);
+    return announcedDue === null ? null : Math.max(announcedDue, committedFromBefore, this.pastCommit);
   }
 
   /** Why this node has not caught up; null when it has. */
@@ -99,18 +100,18 @@ export class CatchUp {
    * - It is not both empty and known to be behind. This covers the first members, which join before there is any data.
    */
   get hasData(): boolean {
-    if (this.#isTakenIn && !this.#isEmpty) return true;
+    if (this.#hasAppliedOwnJoin && !this.#isEmpty) return true;
     const { id, log, raft } = this.#parts;
     const reached = this.#reached;
     const { dueIndex } = this;
     const isBehind = raft.snapshotFrom !== null || reached < (dueIndex ?? 0);
     if (isBehind && this.#isEmpty) return false;
-    if (this.#isTakenIn) return true;
+    if (this.#hasAppliedOwnJoin) return true;
     if (this.#lastIndexAtStart === 0 && (isBehind || dueIndex === null)) return false;
-    this.#isTakenIn = log.configurations.some(
+    this.#hasAppliedOwnJoin = log.configurations.some(
       ({ index, configuration }) => index <= reached && findNode(configuration, id)?.storeId === log.storeId,
     );
-    return this.#isTakenIn;
+    return this.#hasAppliedOwnJoin;
   }
 
   /** The highest index applied by this incarnation or an earlier one. */

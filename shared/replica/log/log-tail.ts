@@ -8,17 +8,17 @@ import { ownPayload } from "../codec/wire-entry.ts";
 /** Bytes of entries kept in memory once they are durable and applied, for followers that are behind. */
 const DEFAULT_KEPT_BYTES = 2 << 20;
 /** The newest entries stay in memory even if every follower has them: /status shows them again and again. */
-const newestEntries = 256;
-const newestBytes = 256 << 10;
+const NEWEST_ENTRIES = 256;
+const NEWEST_BYTES = 256 << 10;
 
 /** The page size for listing the log. */
 const PAGE_ENTRIES = 256;
 const PAGE_BYTES = 256 << 10;
 
 /** The array is compacted only when at least this many evicted entries are at its front. */
-const minEntriesToMove = 1024;
+const MIN_ENTRIES_TO_MOVE = 1024;
 /** The placeholder for an evicted entry, so that the entry can be garbage-collected. */
-const released: LogEntry = {
+const EVICTED: LogEntry = {
   index: 0,
   term: 0,
   kind: "noop",
@@ -35,16 +35,16 @@ export class LogTail {
   readonly #store: LogStore;
   #entries: LogEntry[] = [];
   /** How many of `#entries` are evicted. They are removed in bulk, because removal moves all others. */
-  #gone = 0;
+  #evicted = 0;
   /** The index of the first entry in memory. */
   #first: LogIndex;
   #bytes = 0;
   /** The number of client commands in the whole log. */
   #commands: number;
-  /** The newest entry's timestamp, in milliseconds since the epoch. */
+  /** See `lastTime`. A truncation does not lower it. */
   #time: number;
   /** Open listings of the log, each with the first entry that it still needs. */
-  readonly #lists = new Set<{ next: LogIndex }>();
+  readonly #listings = new Set<{ next: LogIndex }>();
   #isClosed = false;
 
   readonly #keptBytes: number;
@@ -58,7 +58,7 @@ export class LogTail {
   }
 
   get lastIndex(): LogIndex {
-    return this.#first + this.#entries.length - this.#gone - 1;
+    return this.#first + this.#entries.length - this.#evicted - 1;
   }
 
   /** The latest time of any entry that this log has held. */
@@ -102,6 +102,7 @@ export class LogTail {
         entries.push(entry);
       }
     }
+    // `maxBytes` was reached before the entries in memory.
     if (first + entries.length < this.#first) return entries;
     for (let index = first + entries.length; index <= last; index++) {
       const entry = this.#at(index);
@@ -135,7 +136,7 @@ export class LogTail {
   /** The first entry that an open listing needs. Infinity: no listing is open. */
   get firstListed(): LogIndex {
     let first = Number.POSITIVE_INFINITY;
-    for (const { next } of this.#lists) first = Math.min(first, next);
+    for (const { next } of this.#listings) first = Math.min(first, next);
     return first;
   }
 
@@ -146,7 +147,7 @@ export class LogTail {
 
   *#commandsBetween(first: LogIndex, last: LogIndex, term: Term): Generator<LogEntry, void> {
     const list = { next: first };
-    this.#lists.add(list);
+    this.#listings.add(list);
     try {
       while (list.next <= last) {
         // Check that no leader has overwritten the entries being listed. Comparing the last entry's term is enough: by
@@ -155,15 +156,17 @@ export class LogTail {
         if (this.#isClosed || !isSame || list.next <= this.#store.start.index) throw logChangedError();
         // Jump to the next command that /status shows, because thousands of session entries may precede it.
         const commandIndex = this.commandIndexAfter(list.next - 1);
-        if (commandIndex === this.commandIndexAfter(last)) return;
-        if (commandIndex === this.commandIndexAfter(list.next)) list.next = this.#indexOf(commandIndex, last);
+        const hasMoreCommands = this.commandIndexAfter(last) !== commandIndex;
+        if (!hasMoreCommands) return;
+        const isAtCommand = this.commandIndexAfter(list.next) !== commandIndex;
+        if (!isAtCommand) list.next = this.#indexOf(commandIndex, last);
         for (const entry of this.read(list.next, Math.min(last, list.next + PAGE_ENTRIES - 1), PAGE_BYTES)) {
           list.next = entry.index + 1;
           if (isListed(entry)) yield entry;
         }
       }
     } finally {
-      this.#lists.delete(list);
+      this.#listings.delete(list);
     }
   }
 
@@ -178,29 +181,31 @@ export class LogTail {
   }
 
   /**
-   * Evicts old entries from memory, but none after `needed`. Entries up to `replicated`, which every follower has, are
+   * Evicts old entries from memory, but none after `upTo`. Entries up to `replicated`, which every follower has, are
    * evicted at once, because long-lived objects are expensive to garbage-collect. Only the newest few stay, for /status.
    * Entries that a follower still lacks stay until the memory limit is exceeded.
    */
-  evict(needed: LogIndex, replicated: LogIndex): void {
-    const few = this.lastIndex - newestEntries;
-    while (this.#first <= needed && this.#gone < this.#entries.length) {
-      const isNewest = this.#first > few && this.#bytes <= newestBytes;
-      if ((isNewest || this.#first > replicated) && this.#bytes <= this.#keptBytes) break;
+  evict(upTo: LogIndex, replicated: LogIndex): void {
+    const beforeNewest = this.lastIndex - NEWEST_ENTRIES;
+    while (this.#first <= upTo && this.#evicted < this.#entries.length) {
+      const isNewest = this.#first > beforeNewest && this.#bytes <= NEWEST_BYTES;
+      const isWanted = isNewest || this.#first > replicated;
+      if (isWanted && this.#bytes <= this.#keptBytes) break;
       this.#bytes -= this.#at(this.#first).size;
-      this.#entries[this.#gone++] = released;
+      this.#entries[this.#evicted++] = EVICTED;
       this.#first++;
     }
-    if (this.#gone < minEntriesToMove || 2 * this.#gone < this.#entries.length) return;
-    this.#entries.splice(0, this.#gone);
-    this.#gone = 0;
+    // Compact the array once at least half of it is evicted.
+    if (this.#evicted < MIN_ENTRIES_TO_MOVE || 2 * this.#evicted < this.#entries.length) return;
+    this.#entries.splice(0, this.#evicted);
+    this.#evicted = 0;
   }
 
-  /** Evicts all entries up to `needed`. */
-  evictAll(needed: LogIndex): void {
-    const count = Math.max(0, Math.min(needed, this.lastIndex) - this.#first + 1);
-    this.#entries = this.#entries.slice(this.#gone + count);
-    this.#gone = 0;
+  /** Evicts all entries up to `upTo`. */
+  evictAll(upTo: LogIndex): void {
+    const count = Math.max(0, Math.min(upTo, this.lastIndex) - this.#first + 1);
+    this.#entries = this.#entries.slice(this.#evicted + count);
+    this.#evicted = 0;
     this.#first += count;
     this.#bytes = this.#entries.reduce((bytes, { size }) => bytes + size, 0);
   }
@@ -226,19 +231,19 @@ export class LogTail {
 
   /** An entry in memory. */
   #at(index: LogIndex): LogEntry {
-    return this.#entries[index - this.#first + this.#gone] as LogEntry;
+    return this.#entries[index - this.#first + this.#evicted] as LogEntry;
   }
 
   #truncate(from: LogIndex): void {
     if (from < this.#first) {
       this.#commands = this.#store.commandIndexAfter(from - 1);
       this.#entries = [];
-      this.#gone = 0;
+      this.#evicted = 0;
       this.#bytes = 0;
       this.#first = from;
       return;
     }
-    const removed = this.#entries.splice(from - this.#first + this.#gone);
+    const removed = this.#entries.splice(from - this.#first + this.#evicted);
     for (const entry of removed) this.#bytes -= entry.size;
     this.#commands = removed[0]?.ordinal ?? this.#commands;
   }

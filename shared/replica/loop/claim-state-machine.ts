@@ -59,8 +59,10 @@ export function settleClaim(parts: ClaimParts, outcome: "runs" | "failed"): void
 function discardLoaded(failed: ClaimParts, { options, log }: ClaimParts): void {
   const { stateMachine, storage } = options;
   const { applied, replayFrom } = failed.applier;
+  // Entries that were applied on top of the stored state cannot be undone.
   if (applied > Math.max(replayFrom, failed.log.firstIndex - 1)) throw usedError(failed.id);
   stateMachine.close?.();
+  // Only a state in memory that was restored from another data directory needs to be erased.
   if (!stateMachine.volatile || replayFrom === 0 || failed.log.storeId === log.storeId) return;
   if (stateMachine.erase === undefined) throw usedError(failed.id);
   stateMachine.erase(storage, 0);

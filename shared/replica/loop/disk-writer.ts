@@ -10,6 +10,7 @@ import type { Load } from "../observe/load.ts";
 import type { NodeReporter } from "../observe/node-reporter.ts";
 import type { ReplicaOptions } from "../options.ts";
 import type { Clock } from "../ports.ts";
+import { EVERY_TURN, NEVER } from "../services.ts";
 import type { Backups } from "../snapshots/backups.ts";
 import type { SnapshotReceiver } from "../snapshots/snapshot-receiver.ts";
 import type { Applier } from "../state-machine/applier.ts";
@@ -54,6 +55,7 @@ export class DiskWriter {
       written: (number, startedAt) => {
         reporter.syncTimes.add(clock.now() - startedAt);
         slowDisk.recordSync(startedAt);
+        // 0: the group held no write of the core.
         if (number > 0) turns.enqueue({ type: "persisted", number });
         else turns.schedule();
       },
@@ -64,7 +66,7 @@ export class DiskWriter {
 
   /** When applied changes must be flushed. The end of a write in flight schedules a turn anyway. */
   get dueAt(): number {
-    return this.groupCommit.isWriting ? Number.POSITIVE_INFINITY : this.#parts.flushPolicy.deadline;
+    return this.groupCommit.isWriting ? NEVER : this.#parts.flushPolicy.deadline;
   }
 
   /** Starts one transaction and one sync, if there is anything to write and no write is in flight. */
@@ -109,7 +111,7 @@ export class DiskWriter {
     compaction.write(needsFlush);
     if (!snapshotReceiver.isIdle) snapshotReceiver.write();
     const hasFlushed = log.applied > applied;
-    if (hasFlushed) compaction.pollAt = Number.NEGATIVE_INFINITY;
+    if (hasFlushed) compaction.pollAt = EVERY_TURN;
     members.save(all || (lifecycle.losesMemory && hasFlushed));
   }
 }

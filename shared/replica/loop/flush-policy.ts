@@ -76,14 +76,14 @@ export class FlushPolicy {
   /** Whether the flush is deferred and the commit index, which is stored instead, still has to be written. */
   get commitIsDue(): boolean {
     const { applier, log } = this.#parts;
-    return this.defers && (applier.applied > log.committed || this.#settles);
+    return this.defers && (applier.applied > log.committed || this.#mustMarkSettled);
   }
 
   /**
    * Whether to store a mark that compaction has finished. A hibernating node cannot otherwise tell at startup whether its
    * eviction interrupted a compaction round. Without the mark it runs another round to be safe.
    */
-  get #settles(): boolean {
+  get #mustMarkSettled(): boolean {
     return !this.#parts.log.isSettled && this.#compaction.isIdle && this.#compaction.hasMuchData;
   }
 
@@ -92,7 +92,7 @@ export class FlushPolicy {
     const { applier, log } = this.#parts;
     if (!this.defers) return;
     log.saveCommitted(applier.applied);
-    if (this.#settles) log.saveSettled();
+    if (this.#mustMarkSettled) log.saveSettled();
   }
 
   /**

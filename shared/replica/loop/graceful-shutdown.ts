@@ -4,6 +4,7 @@ import type { ReplicaOptions } from "../options.ts";
 import type { Clock } from "../ports.ts";
 import type { Reads } from "../reads/reads.ts";
 import type { EventHandlers, Service, Services } from "../services.ts";
+import { NEVER } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import type { Turns } from "../turns.ts";
 
@@ -33,7 +34,7 @@ const SHUTDOWN_MS = 1650;
 /** The steps of a graceful shutdown. Each waits until its condition holds after a turn, or until it times out. */
 export class GracefulShutdown implements Service {
   /** When the current step times out. */
-  dueAt: number = Number.POSITIVE_INFINITY;
+  dueAt: number = NEVER;
   readonly on: EventHandlers = { turnEnd: () => this.recheck() };
   readonly #parts: ShutdownParts;
   readonly #groupCommit: GroupCommit;
@@ -117,6 +118,6 @@ export class GracefulShutdown implements Service {
     while (!isTrue() && clock.now() < end && this.#parts.turns.isRunning) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
-    this.dueAt = Number.POSITIVE_INFINITY;
+    this.dueAt = NEVER;
   }
 }

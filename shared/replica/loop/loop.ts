@@ -3,6 +3,7 @@ import type { GroupCommit } from "../disk/group-commit.ts";
 import type { Neighbors } from "../neighbors.ts";
 import type { AlarmReason } from "../options.ts";
 import type { Reads } from "../reads/reads.ts";
+import { NEVER } from "../services.ts";
 import type { SnapshotReceiver } from "../snapshots/snapshot-receiver.ts";
 import type { ReplicaState } from "../state.ts";
 import type { CommandRouter } from "../writes/command-router.ts";
@@ -39,7 +40,8 @@ export class Loop {
   /** A node outside its peers' cluster sets no timer for the core. */
   #wasOutside = false;
   #hasStoppedApplying = false;
-  #isLogAhead = false;
+  #hasWarnedOfClock = false;
+  /** Whether the node was active in any turn since its start. */
   #hasWoken = false;
   #alarmReason: AlarmReason | undefined;
 
@@ -84,7 +86,7 @@ export class Loop {
     services.poll(now);
     const blocker = availability.blockerOf("pending");
     if (blocker !== null) services.emit("reject", blocker.errorOf);
-    if (!this.#isLogAhead) this.#reportClock();
+    if (!this.#hasWarnedOfClock) this.#reportClock();
     if (blocker?.name !== "not-a-member" && this.#mustStayAwake) raft.step({ type: "stay-awake" }, now);
   }
 
@@ -152,9 +154,9 @@ export class Loop {
     this.#applySome(appliesAt);
     load.applyMs += clock.now() - appliesAt;
     catchUp.poll(now);
-    const needed = Math.min(raft.durableIndex, applier.passed);
-    tail.evict(needed, raft.replicatedIndex);
-    this.#quiescedCaches?.poll(now, needed);
+    const evictable = Math.min(raft.durableIndex, applier.passed);
+    tail.evict(evictable, raft.replicatedIndex);
+    this.#quiescedCaches?.poll(now, evictable);
   }
 
   /** Applies the entries that are due, and tells the services that wait for the applied index. */
@@ -165,6 +167,7 @@ export class Loop {
     const { applied } = applier;
     options.recorder?.applied(applied);
     services.applied(applied, now);
+    // An entry may have started a timer after the node quiesced.
     if (raft.quiet && services.keepsAwake && this.#mustStayAwake) turns.wake();
     if (applied > before) options.onApplied?.(applied);
   }
@@ -203,11 +206,11 @@ export class Loop {
       this.#parts;
     this.#wasOutside = members.isOutside;
     const at = Math.min(
-      raft.quiet || this.#wasOutside ? Number.POSITIVE_INFINITY : this.#driver.deadline,
+      raft.quiet || this.#wasOutside ? NEVER : this.#driver.deadline,
       services.dueAt,
       Math.min(outbox.rpcAt, replies.replyAt),
       Math.min(this.#persistAndSend.stallAt, writer.dueAt, compaction.deadline, snapshotReceiver.restsUntil),
-      this.#quiescedCaches?.deadline ?? Number.POSITIVE_INFINITY,
+      this.#quiescedCaches?.deadline ?? NEVER,
     );
     options.host.timer.set(at, this.#schedule);
   }
@@ -219,7 +222,7 @@ export class Loop {
     const { logClock, reporter } = this.#parts;
     const { warning } = logClock;
     if (warning === null) return;
-    this.#isLogAhead = true;
+    this.#hasWarnedOfClock = true;
     reporter.report({ type: "notice", message: `Warning: ${warning}` });
   }
 

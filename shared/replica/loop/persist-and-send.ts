@@ -36,6 +36,7 @@ export class PersistAndSend {
   readonly #groupCommit: GroupCommit;
   /** Messages that wait until the write with this number is durable. */
   #waiting: { readonly number: number; readonly messages: readonly NodeMessage[] }[] = [];
+  /** The number of the core's newest write. */
   #issued = 0;
   #durable = 0;
   #stallReported = false;
@@ -66,7 +67,7 @@ export class PersistAndSend {
     const { outbox, replies } = this.#parts;
     // Raft's messages name only index ranges. `#fill` reads those entries now, also for messages that are sent later,
     // because the log may be truncated in between.
-    for (const message of send) outbox.post(this.#fill(message), false);
+    for (const message of send) outbox.post(this.#fill(message));
     if (staged) {
       this.#issued = staged.number;
       this.#groupCommit.add(staged);
@@ -76,7 +77,7 @@ export class PersistAndSend {
     if (this.#issued <= this.#durable) {
       // All writes are already durable, so the `sendAfter` messages need not wait. Their write may have completed in this
       // same loop turn, after Raft produced them.
-      for (const message of waiting) outbox.post(message, false);
+      for (const message of waiting) outbox.post(message);
       replies.endTurn([], this.#issued);
       return;
     }
@@ -84,6 +85,7 @@ export class PersistAndSend {
     replies.endTurn(waiting, this.#issued);
   }
 
+  /** Completes a message of the core with the entries and the fingerprint that it refers to. */
   #fill(message: OutgoingMessage): NodeMessage {
     if (message.type !== "AppendEntries") return this.#parts.members.withFingerprint(message);
     const { range, upTo, maxBytes, logClusterId, quiesce, snapshot } = message;
@@ -129,7 +131,7 @@ export class PersistAndSend {
   sendWaiting(): void {
     while ((this.#waiting[0]?.number ?? Number.POSITIVE_INFINITY) <= this.#durable) {
       const { messages } = this.#waiting.shift() as { messages: readonly NodeMessage[] };
-      for (const message of messages) this.#parts.outbox.post(message, true);
+      for (const message of messages) this.#parts.outbox.postAfterWrite(message);
     }
   }
 
@@ -139,8 +141,8 @@ export class PersistAndSend {
    */
   get stallAt(): number {
     const { startedAt } = this.#groupCommit;
-    const isCores = this.#issued > this.#durable;
-    if (startedAt === null || this.#stallReported || !isCores) return Number.POSITIVE_INFINITY;
+    const coreAwaitsWrite = this.#issued > this.#durable;
+    if (startedAt === null || this.#stallReported || !coreAwaitsWrite) return Number.POSITIVE_INFINITY;
     return startedAt + this.#parts.slowDisk.stallMs;
   }
 

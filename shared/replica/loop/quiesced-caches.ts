@@ -30,7 +30,7 @@ export class QuiescedCaches {
   deadline = Number.POSITIVE_INFINITY;
   readonly #parts: QuiescedCachesParts;
   #droppedAt = Number.NEGATIVE_INFINITY;
-  #isRead = false;
+  #wasRefilled = false;
 
   constructor(parts: QuiescedCachesParts) {
     this.#parts = parts;
@@ -38,27 +38,27 @@ export class QuiescedCaches {
 
   /**
    * Drops the caches if the node is quiesced and a drop is due. Call it in each loop turn. The entries up to
-   * `needed` must be applied and durable.
+   * `evictable` must be applied and durable.
    */
-  poll(now: number, needed: LogIndex): void {
+  poll(now: number, evictable: LogIndex): void {
     const { raft, options, tail, applier } = this.#parts;
     const dueAt = this.#droppedAt + KEPT_FOR_READS_MS;
-    const waits = raft.quiet && this.#isRead && now < dueAt;
-    this.deadline = waits ? dueAt : Number.POSITIVE_INFINITY;
-    if (waits) return;
-    if (this.#isRead) this.#droppedAt = now;
-    this.#isRead = false;
+    const isPostponed = raft.quiet && this.#wasRefilled && now < dueAt;
+    this.deadline = isPostponed ? dueAt : Number.POSITIVE_INFINITY;
+    if (isPostponed) return;
+    if (this.#wasRefilled) this.#droppedAt = now;
+    this.#wasRefilled = false;
     if (!raft.quiet) return;
-    tail.evictAll(needed);
+    tail.evictAll(evictable);
     applier.dedup.calls.dropStored();
     this.#parts.replies.dropCaches();
     this.#parts.outbox.dropCaches();
-    if (applier.applied <= needed) options.stateMachine.dropCaches?.(this.#onRead);
+    if (applier.applied <= evictable) options.stateMachine.dropCaches?.(this.#onRead);
   }
 
   readonly #onRead = (): void => {
-    if (this.#isRead || !this.#parts.raft.quiet) return;
-    this.#isRead = true;
+    if (this.#wasRefilled || !this.#parts.raft.quiet) return;
+    this.#wasRefilled = true;
     this.#parts.turns.schedule();
   };
 }

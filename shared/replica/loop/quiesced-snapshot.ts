@@ -1,6 +1,7 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { RaftReader } from "../core.ts";
 import type { EventHandlers, Service } from "../services.ts";
+import { ANY_INDEX, NEVER } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import type { Turns } from "../turns.ts";
 
@@ -21,12 +22,12 @@ const WAIT_MS = 2000;
  * snapshot (`snapshotAfterEntries`). A busy node has no wakeups, so it takes no such snapshots.
  */
 export class QuiescedSnapshot implements Service {
-  /** When the snapshot is due; Infinity if none is planned. */
-  dueAt: number = Number.POSITIVE_INFINITY;
-  awaitedIndex: LogIndex = Number.POSITIVE_INFINITY;
+  /** When the snapshot is due; `NEVER` if none is planned. */
+  dueAt: number = NEVER;
+  awaitedIndex: LogIndex = NEVER;
   readonly on: EventHandlers = {
     quiesced: () => {
-      this.awaitedIndex = 0;
+      this.awaitedIndex = ANY_INDEX;
     },
   };
   readonly #parts: QuiescedSnapshotParts;
@@ -37,11 +38,11 @@ export class QuiescedSnapshot implements Service {
 
   applied(now: number): void {
     const { raft, applier } = this.#parts;
-    if (!raft.quiet) this.awaitedIndex = Number.POSITIVE_INFINITY;
+    if (!raft.quiet) this.awaitedIndex = NEVER;
     const isNeeded = raft.quiet && applier.hasLongReplay;
-    this.dueAt = isNeeded ? Math.min(this.dueAt, now + WAIT_MS) : Number.POSITIVE_INFINITY;
+    this.dueAt = isNeeded ? Math.min(this.dueAt, now + WAIT_MS) : NEVER;
     if (now < this.dueAt) return;
-    this.dueAt = Number.POSITIVE_INFINITY;
+    this.dueAt = NEVER;
     applier.storeStateSoon();
     this.#parts.turns.schedule();
   }

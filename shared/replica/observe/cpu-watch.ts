@@ -33,7 +33,7 @@ export class CpuWatch {
   /** The warning about the previous period. */
   #problem: string | null = null;
   #loggedAt = Number.NEGATIVE_INFINITY;
-  /** The busy time at the start of the last turn. */
+  /** The busy time at the start of the last turn. Infinity before the first turn, which therefore shows no stall. */
   #turnBusyMs = Number.POSITIVE_INFINITY;
   /** The longest time that the event loop was busy between two turns, in the current period and in the previous one. */
   #stallMs = 0;

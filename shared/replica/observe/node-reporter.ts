@@ -62,7 +62,7 @@ export class NodeReporter {
    * Passes the commands to the bulk counter. Returns true if no individual events are needed, because the commands were
    * counted or there is no event sink.
    */
-  #counts(step: EntryStep, count: number, commandIndex: number, leader: boolean): boolean {
+  #countInBulk(step: EntryStep, count: number, commandIndex: number, leader: boolean): boolean {
     if (count === 0) return true;
     const isCounted = this.#counter?.(step, count, commandIndex, leader, this.#now()) ?? false;
     return isCounted || !this.#sink;
@@ -82,7 +82,7 @@ export class NodeReporter {
       last = entry;
     }
     if (last === undefined) return;
-    if (this.#counts("appended", count, last.ordinal, last.term === leaderTerm)) return;
+    if (this.#countInBulk("appended", count, last.ordinal, last.term === leaderTerm)) return;
     for (const entry of entries) {
       if (!isListed(entry)) continue;
       this.report(new EntryAppended(entry, this.#stateMachine, entry.term === leaderTerm));
@@ -95,7 +95,7 @@ export class NodeReporter {
     leader: boolean,
     entries: () => Iterable<LogEntry>,
   ): void {
-    if (this.#counts("committed", count, ordinal, leader)) return;
+    if (this.#countInBulk("committed", count, ordinal, leader)) return;
     for (const entry of entries()) {
       const { ordinal, index } = entry;
       if (isListed(entry)) this.report({ type: "entry-committed", leader, ordinal, index });
@@ -103,7 +103,7 @@ export class NodeReporter {
   }
 
   applied(entry: LogEntry): void {
-    if (!isListed(entry) || this.#counts("applied", 1, entry.ordinal, false)) return;
+    if (!isListed(entry) || this.#countInBulk("applied", 1, entry.ordinal, false)) return;
     this.report(new EntryApplied(entry, this.#stateMachine));
   }
 

@@ -4,6 +4,7 @@ import { DeadlineQueue } from "../deadline-queue.ts";
 import { overloadedError } from "../refusals.ts";
 import type { Subscribe, WaitEnd, WaitOptions } from "../requests.ts";
 import type { EventHandlers, Service } from "../services.ts";
+import { NEVER } from "../services.ts";
 
 interface Wait extends Due {
   readonly resolve: (end: WaitEnd) => void;
@@ -20,7 +21,7 @@ interface Wait extends Due {
  * A wait ends at once, but the client's code runs after the turn. So it never interrupts the applying of entries.
  */
 export class BlockingReads implements Service {
-  dueAt: number = Number.POSITIVE_INFINITY;
+  dueAt: number = NEVER;
   readonly on: EventHandlers = {
     leader: () => this.endAll("leader-change"),
     draining: () => this.endAll("stopping"),
@@ -95,7 +96,7 @@ export class BlockingReads implements Service {
 
   #takeAll(): readonly Wait[] {
     const waits = this.#blockingReads.takeAll();
-    this.dueAt = Number.POSITIVE_INFINITY;
+    this.dueAt = NEVER;
     for (const wait of waits) release(wait);
     return waits;
   }

@@ -22,15 +22,18 @@ interface ReadBatch {
 }
 
 /** A leader that does not confirm within this time is asked again. */
-const confirmationTimeoutMs = 500;
+const CONFIRMATION_TIMEOUT_MS = 500;
 /**
  * The retry delay after a refused ReadIndex request. A leader that has stepped down keeps refusing until a follower's
  * election timer fires. Immediate retries would be a busy loop of billed RPCs. Among Durable Objects in one process, that
  * loop would even keep the timer from firing.
  */
-const refusalPauseMs = 20;
+const REFUSAL_PAUSE_MS = 20;
+
+const READS_PER_START = 2 ** 30;
 
 export class ReadIndexQueue {
+  /** The reads that belong to no request yet. */
   #waiting: QueuedRead[] = [];
   /** The batches, keyed by their increasing read ids. */
   readonly #batches = new Map<number, ReadBatch>();
@@ -49,7 +52,7 @@ export class ReadIndexQueue {
    * confirm a new read.
    */
   constructor(boot: number, whyNoAnswer: () => string | null) {
-    this.#nextId = boot * 2 ** 30;
+    this.#nextId = boot * READS_PER_START;
     this.#whyNoAnswer = whyNoAnswer;
   }
 
@@ -63,9 +66,9 @@ export class ReadIndexQueue {
   }
 
   get #askAgainAt(): number {
-    if (this.#isRefused) return this.#askedAt + refusalPauseMs;
+    if (this.#isRefused) return this.#askedAt + REFUSAL_PAUSE_MS;
     for (const { readIndex } of this.#batches.values()) {
-      if (readIndex === null) return this.#askedAt + confirmationTimeoutMs;
+      if (readIndex === null) return this.#askedAt + CONFIRMATION_TIMEOUT_MS;
     }
     return Number.POSITIVE_INFINITY;
   }

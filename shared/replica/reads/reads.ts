@@ -13,6 +13,7 @@ import type { Clock } from "../ports.ts";
 import type { RequestChecks } from "../request-checks.ts";
 import type { ReadOptions, ReadPoint, Subscribe, Undecided, WaitEnd, WaitOptions } from "../requests.ts";
 import type { EventHandlers, Service, Services } from "../services.ts";
+import { ANY_INDEX, NEVER } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import type { MachineKind } from "../state-machine/kind.ts";
 import type { Turns } from "../turns.ts";
@@ -43,8 +44,8 @@ interface ReadParts {
 /** Clients' reads: linearizable, blocking and stale. */
 export class Reads implements Service {
   waiting = 0;
-  dueAt: number = Number.POSITIVE_INFINITY;
-  awaitedIndex: LogIndex = Number.POSITIVE_INFINITY;
+  dueAt: number = NEVER;
+  awaitedIndex: LogIndex = NEVER;
   readonly on: EventHandlers = {
     leader: () => {
       this.#queue.recordLeaderChange();
@@ -66,7 +67,10 @@ export class Reads implements Service {
     this.blocking = services.attach(new BlockingReads(options.maxWaits ?? DEFAULT_MAX_WAITS));
   }
 
-  /** See `NodeApi.read`. A read of the state needs the `policy`; one that only confirms the leader does not. */
+  /**
+   * See `NodeApi.read`. After the read index is applied, `policy` prepares the state for the caller, for example by deleting
+   * expired keys. Omit it to wait only for the read index.
+   */
   async read(options: ReadOptions, policy?: Policy): Promise<ReadPoint> {
     const { applier, checks, clock, knownLeader, load, reporter, tail, turns } = this.#parts;
     const refusal = checks.refusalOf(options, this.waiting);
@@ -148,6 +152,6 @@ export class Reads implements Service {
   #plan(): void {
     this.waiting = this.#queue.count;
     this.dueAt = this.#queue.deadline;
-    this.awaitedIndex = this.waiting > 0 ? 0 : Number.POSITIVE_INFINITY;
+    this.awaitedIndex = this.waiting > 0 ? ANY_INDEX : NEVER;
   }
 }

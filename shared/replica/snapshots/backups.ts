@@ -6,6 +6,7 @@ import type { ReplicaOptions } from "../options.ts";
 import { unavailableError } from "../refusals.ts";
 import type { Backup } from "../requests.ts";
 import type { EventHandlers, Service } from "../services.ts";
+import { EVERY_TURN, NEVER } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import type { MachineKind } from "../state-machine/kind.ts";
 import { canCopyCurrent } from "../state-machine/kind.ts";
@@ -35,7 +36,7 @@ interface PendingBackup {
 
 /** Serves backups of this node's data. Each client reads its own copy at its own pace. */
 export class Backups implements Service {
-  pollAt: number = Number.POSITIVE_INFINITY;
+  pollAt: number = NEVER;
   readonly on: EventHandlers = { erasing: () => this.#endOpen() };
   readonly #parts: BackupsParts;
   #waiting: PendingBackup[] = [];
@@ -73,11 +74,11 @@ export class Backups implements Service {
 
   /** Begins a copy of everything that is applied at the call. Rejects with `no-copy` 501 and `stopping` 503. */
   async begin(): Promise<Backup> {
-    if (this.#currentSource() !== null) return this.open(false);
+    if (this.#currentSource() !== null) return this.open({ withTail: false });
     return await new Promise((resolve, reject) => {
       const { applied: index, appliedTerm: term } = this.#parts.applier;
       this.#waiting.push({ index, term, resolve, reject });
-      this.pollAt = Number.NEGATIVE_INFINITY;
+      this.pollAt = EVERY_TURN;
       this.#parts.turns.schedule();
     });
   }
@@ -85,10 +86,10 @@ export class Backups implements Service {
   /** Starts the waiting backups once their data is written. */
   poll(): void {
     if (this.needFlush || !this.#waiting.every((one) => this.#isWritten(one))) return;
-    this.pollAt = Number.POSITIVE_INFINITY;
+    this.pollAt = NEVER;
     for (const { index, resolve, reject } of this.#waiting.splice(0)) {
       try {
-        resolve(this.open(false, index));
+        resolve(this.open({ withTail: false, atLeast: index }));
       } catch (error) {
         reject(error);
       }
@@ -105,7 +106,7 @@ export class Backups implements Service {
   }
 
   /** Opens a backup. `withTail` includes unapplied entries, which may not be committed. `atLeast`: see `SnapshotSource`. */
-  open(withTail: boolean, atLeast: LogIndex = 0): Backup {
+  open({ withTail, atLeast = 0 }: { readonly withTail: boolean; readonly atLeast?: LogIndex }): Backup {
     const { log, id } = this.#parts;
     const { isOpen } = this.#parts.turns;
     if (!isOpen) throw unavailableError("stopping", id, "none");

@@ -44,6 +44,7 @@ const FIND_DELETION = `SELECT idx FROM entries WHERE idx > ? AND kind = ${COMMAN
 export function* readCurrentBackup(source: CurrentSource): Generator<Uint8Array, void> {
   const { log, tail, applier, kind } = source;
   const index = applier.applied;
+  // A compacted entry cannot be read, but the log remembers its term and time.
   const [last] = index > log.start.index ? tail.read(index, index, 0) : [];
   const term = last?.term ?? log.termAt(index);
   const time = last?.data.time ?? log.start.time;
@@ -126,7 +127,7 @@ function* neededEntries(
 ): Generator<TableRows, void> {
   const stored = Math.min(upTo, log.applied);
   for (const rows of entryPages(storage.sql, 0, stored)) {
-    const values = state.valuesUpTo(rows.at(-1)!.idx);
+    const values = state.takeValuesUpTo(rows.at(-1)!.idx);
     const needed = rows.filter(({ idx, kind }) => kind !== COMMAND_KIND || values.has(idx));
     yield trimmedRows(needed.map(entryOf), values);
   }
@@ -134,11 +135,12 @@ function* neededEntries(
   for (let last = stored; last < upTo;) {
     const entries = tail.read(last + 1, upTo, TOGETHER_BYTES);
     last = entries.at(-1)!.index;
-    const values = state.valuesUpTo(last);
+    const values = state.takeValuesUpTo(last);
     const needed = entries.filter(({ index, kind }) => kind !== "command" || values.has(index));
     yield trimmedRows(needed, values);
   }
-  checkFound(state.valuesUpTo(Number.MAX_SAFE_INTEGER).size === 0);
+  // Every value must have been taken by now.
+  checkFound(state.takeValuesUpTo(Number.MAX_SAFE_INTEGER).size === 0);
 }
 
 function trimmedRows(entries: readonly LogEntry[], values: ReadonlyMap<LogIndex, BodyParts>): TableRows {

@@ -141,13 +141,13 @@ function checkClusterVersion({ configurations }: LogStore): void {
 /** Removes the entries of the old cluster to which the state does not refer. */
 function removeUnneeded(storage: DurableStorage, log: LogStore, applier: Applier): void {
   const { applied } = applier;
-  const isNeeded = runSteps(applier.neededEntries() ?? all());
+  const isNeeded = runSteps(applier.neededEntries() ?? keepAll());
   for (let reached = 0; reached < applied;) {
     reached = storage.transactionSync(() => log.sweep(reached, applied, isNeeded));
   }
 }
 
-function* all(): Generator<void, () => boolean> {
+function* keepAll(): Generator<void, () => boolean> {
   return () => true;
 }
 

@@ -73,7 +73,7 @@ export class PartSize {
     return this.#quickestMs >= DISTANT_MS;
   }
 
-  /** Adjusts the part size after a part has arrived. `ms` is the time since its request. */
+  /** Adjusts the part size after a part has arrived. `ms` is the time since its request. `mayBeLarge` raises the limit. */
   recordPart(ms: number, mayBeLarge = false): void {
     this.#quickestMs = Math.min(this.#quickestMs, ms);
     const extraMs = ms - this.#quickestMs;
@@ -213,7 +213,7 @@ export class SnapshotReceiver {
     reading.askedAt = now;
     const { number: snapshot, offset } = reading;
     const part = { snapshot, offset, maxBytes: this.#partSize.bytes, after: this.#lastEntry };
-    this.#outbox.post({ type: "SnapshotRequest", from: id, to: from, ...part }, false);
+    this.#outbox.post({ type: "SnapshotRequest", from: id, to: from, ...part });
   }
 
   /** Whether the next request must wait for a write. If not, the leader reads the next part while this node writes. */
@@ -245,6 +245,7 @@ export class SnapshotReceiver {
     };
   }
 
+  /** Handles a part from the leader. Its frames are checked now, and written with the next write. */
   take({ from, snapshot, offset, bytes, isLast }: SnapshotPart): void {
     const reading = this.#reading;
     if (reading === null || reading.from !== from || offset !== reading.offset) return;

@@ -11,6 +11,7 @@ import type { NodeReporter } from "../observe/node-reporter.ts";
 import type { ReplicaOptions } from "../options.ts";
 import type { Clock } from "../ports.ts";
 import type { EventHandlers, Service } from "../services.ts";
+import { EVERY_TURN, NEVER } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import { endsOnlyCopy } from "../state-machine/table-copies.ts";
 import { readSnapshot } from "./snapshot.ts";
@@ -60,7 +61,7 @@ interface Served {
 
 /** Sends snapshots to followers that need compacted entries. Each follower reads its own snapshot. */
 export class SnapshotSender implements Service {
-  pollAt: number = Number.POSITIVE_INFINITY;
+  pollAt: number = NEVER;
   readonly on: EventHandlers = {
     SnapshotRequest: (request, now) => this.answer(request, now),
     ReadIndex: ({ readId }) => {
@@ -96,7 +97,7 @@ export class SnapshotSender implements Service {
     const length = Math.min(request.maxBytes, MAX_BYTES);
     const served = this.#read(request, length);
     if (served === null) {
-      this.#outbox.post({ ...answer, snapshot: 0, bytes: new Uint8Array(0), isLast: false }, false);
+      this.#outbox.post({ ...answer, snapshot: 0, bytes: new Uint8Array(0), isLast: false });
       return;
     }
     served.askedAt = now;
@@ -106,7 +107,7 @@ export class SnapshotSender implements Service {
     // therefore sends one byte less.
     const bytes = served.made.subarray(0, now < served.busyUntil ? length : Math.max(1, length - 1));
     const isLast = served.index !== null && bytes.length === served.made.length;
-    this.#outbox.post({ ...answer, snapshot: served.number, bytes, isLast }, false);
+    this.#outbox.post({ ...answer, snapshot: served.number, bytes, isLast });
   }
 
   /** A number that changes with every write and every read that this node serves or confirms. */
@@ -118,7 +119,7 @@ export class SnapshotSender implements Service {
   /** Generates the requested bytes. Returns null if they are unavailable. */
   #read(request: SnapshotRequest, length: number): Served | null {
     try {
-      const served = this.#find(request);
+      const served = this.#findOrBegin(request);
       if (served === null || request.offset < served.offset) return null;
       makeBytes(served, request.offset, length);
       return served;
@@ -130,7 +131,8 @@ export class SnapshotSender implements Service {
     }
   }
 
-  #find({ from, snapshot, after }: SnapshotRequest): Served | null {
+  /** Returns the requested snapshot, or null. A request for number 0 replaces the follower's snapshot with a new one. */
+  #findOrBegin({ from, snapshot, after }: SnapshotRequest): Served | null {
     const known = this.#served.get(from);
     if (snapshot !== 0) return known?.number === snapshot ? known : null;
     this.#end(from);
@@ -140,6 +142,7 @@ export class SnapshotSender implements Service {
     if (copy === null) return null;
     const fingerprintAt = (index: LogIndex) => new EntryFingerprints(this.#parts).at(index);
     const served: Served = {
+      // Never 0, which stands for no snapshot.
       number: host.random32() + 1,
       frames: readSnapshot({ storage, log, copy, fingerprintAt }, after),
       made: new Uint8Array(0),
@@ -150,13 +153,13 @@ export class SnapshotSender implements Service {
       busyUntil: 0,
     };
     this.#served.set(from, served);
-    this.pollAt = Number.NEGATIVE_INFINITY;
+    this.pollAt = EVERY_TURN;
     return served;
   }
 
   /** Drops the snapshot transfers whose followers have stopped sending requests. */
   poll(now: number): void {
-    if (this.#served.size === 0) this.pollAt = Number.POSITIVE_INFINITY;
+    if (this.#served.size === 0) this.pollAt = NEVER;
     for (const [follower, { askedAt, index }] of this.#served) {
       if (askedAt + (index === null ? TIMEOUT_MS : START_TIMEOUT_MS) <= now) this.#end(follower);
     }

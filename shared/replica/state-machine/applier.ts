@@ -25,17 +25,17 @@ import { WORK_PER_TURN } from "./work.ts";
  * One loop turn applies at most this many entries, so that other events are handled in between. A restart may replay
  * thousands.
  */
-const entriesPerTurn = 2000;
-const bytesPerTurn = 8 << 20;
+const ENTRIES_PER_TURN = 2000;
+const BYTES_PER_TURN = 8 << 20;
 
 /**
  * At most this many entries are applied between two flushes. The limit bounds the entries that a restart after a crash must
  * apply again. It also bounds how long a flush blocks the event loop: mostly a fraction of a millisecond, and two
- * milliseconds for a thousand changes if the key table is written too. (`flushBytes` holds that many changes, in batches of
+ * milliseconds for a thousand changes if the key table is written too. (`FLUSH_BYTES` holds that many changes, in batches of
  * 100 puts.)
  */
 const DEFAULT_FLUSH_ENTRIES = 1024;
-const flushBytes = 256 << 10;
+const FLUSH_BYTES = 256 << 10;
 /**
  * Applied changes are flushed after this time at the latest. The delay matters after a crash: until the node finds a leader,
  * it cannot serve stale reads of keys with unflushed changes.
@@ -82,6 +82,7 @@ export class Applier {
   readonly #flushAfterMs: number;
   #applied: LogIndex;
   #appliedTerm: Term = 0;
+  /** The index up to which entries are to be applied: the commit index, until `takeLastState`. */
   #target: LogIndex;
   readonly #version: CommonVersion;
   /** Bytes of entries that were applied since the last flush. */
@@ -92,6 +93,7 @@ export class Applier {
   readonly #warn: ApplierHooks["warn"];
   #flushHolds = 0;
   #hasWarned = false;
+  /** Set by `takeLastState`. */
   #isFinished = false;
   /**
    * The last entry whose result was passed to the callback of `applySome` before the restart. Entries up to this index are
@@ -345,9 +347,9 @@ export class Applier {
     const { costs } = this.#kind;
     const maxWork = (costs?.replayWork ?? 0) + WORK_PER_TURN;
     let bytes = 0;
-    const last = Math.min(this.#target, this.#applied + entriesPerTurn);
-    while (this.#applied < last && bytes < bytesPerTurn) {
-      for (const entry of this.#tail.read(this.#applied + 1, last, bytesPerTurn - bytes)) {
+    const last = Math.min(this.#target, this.#applied + ENTRIES_PER_TURN);
+    while (this.#applied < last && bytes < BYTES_PER_TURN) {
+      for (const entry of this.#tail.read(this.#applied + 1, last, BYTES_PER_TURN - bytes)) {
         if (!this.#version.admits(entry)) return;
         if (entry.kind === "command" && this.#stateMachine.prepare?.(entry) === false) {
           this.#checkFlushLimit();
@@ -415,7 +417,7 @@ export class Applier {
     if (!this.#hasUnwritten || this.isFlushHeld) return;
     const isDue =
       this.#applied - this.#log.applied >= this.#flushEntries ||
-      this.#unflushedBytes >= flushBytes ||
+      this.#unflushedBytes >= FLUSH_BYTES ||
       this.#stateMachine.isFlushDue === true;
     if (!all && !isDue) return;
     this.#unflushedBytes = 0;

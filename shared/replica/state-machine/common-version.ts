@@ -60,7 +60,7 @@ export class CommonVersion {
           : "the data is that of a key-value store with keys that expire, which this program cannot run";
   }
 
-  /** Whether this program can apply the entry. Once it cannot, there is a `problem`. */
+  /** Whether this program can apply the entry. If it cannot, this sets `problem`. */
   admits({ index, kind, data }: LogEntry): boolean {
     if (this.problem !== null) return false;
     if (kind !== "command" || this.clusterVersion === FIRST_CLUSTER_VERSION) return true;

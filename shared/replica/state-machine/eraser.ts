@@ -31,7 +31,10 @@ export class Eraser {
     this.#parts = parts;
   }
 
-  /** Whether the next entry may be applied now. `clusterVersion` is the cluster version before that entry. */
+  /**
+   * Notes whether the next entry is a deletion, and returns whether it may be applied now. `clusterVersion` is the cluster
+   * version before that entry.
+   */
   admits(entry: LogEntry, clusterVersion: number): boolean {
     const isDeletion =
       entry.data.schema === DELETION_SCHEMA &&

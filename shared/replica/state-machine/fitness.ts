@@ -3,6 +3,7 @@ import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { NodeMessage } from "../messages.ts";
 import type { UndecidedCommands } from "../reads/undecided-commands.ts";
 import type { EventHandlers, Service } from "../services.ts";
+import { EVERY_TURN, NEVER } from "../services.ts";
 import type { Applier } from "./applier.ts";
 import type { MachineKind, ProgramProblem } from "./kind.ts";
 
@@ -19,7 +20,7 @@ interface FitnessParts {
  * if it wins.
  */
 export class Fitness implements Service {
-  pollAt: number = Number.NEGATIVE_INFINITY;
+  pollAt: number = EVERY_TURN;
   readonly on: EventHandlers;
   readonly #parts: FitnessParts;
   /** Whether the state machine can have a `problem` while it still applies entries. */
@@ -34,7 +35,7 @@ export class Fitness implements Service {
     this.#parts = parts;
     this.#isAtRisk = "problem" in parts.kind;
     const recordSender = ({ from }: NodeMessage): void => {
-      if (this.pollAt !== Number.POSITIVE_INFINITY) this.#successor = from;
+      if (this.pollAt !== NEVER) this.#successor = from;
     };
     this.on = {
       Forward: recordSender,
@@ -43,7 +44,7 @@ export class Fitness implements Service {
         AppendEntries: ({ leaderCommit }, now) => this.#beforeAppend(leaderCommit, now),
       }),
       applyingStopped: () => {
-        this.pollAt = Number.NEGATIVE_INFINITY;
+        this.pollAt = EVERY_TURN;
       },
     };
   }
@@ -74,6 +75,6 @@ export class Fitness implements Service {
     if (!isUnfit || raft.role !== "Leader" || raft.quiet) this.#successor = null;
     // Request the transfer in every turn, because the core ignores it until the successor has answered a heartbeat.
     if (this.#successor !== null) raft.step({ type: "transfer", to: this.#successor }, now);
-    if (!isUnfit && !this.#isAtRisk) this.pollAt = Number.POSITIVE_INFINITY;
+    if (!isUnfit && !this.#isAtRisk) this.pollAt = NEVER;
   }
 }

@@ -53,8 +53,8 @@ export interface CurrentState {
   readonly tables: readonly string[];
   /** A page may be empty. */
   readonly rows: Iterable<TableRows>;
-  /** Returns the parts of log entries up to `index` that the state refers to, each only once. Call it after reading `rows`. */
-  valuesUpTo(index: LogIndex): ReadonlyMap<LogIndex, BodyParts>;
+  /** Returns the parts of log entries up to `index` that the state refers to, except those already taken. Read `rows` first. */
+  takeValuesUpTo(index: LogIndex): ReadonlyMap<LogIndex, BodyParts>;
   end(): void;
 }
 

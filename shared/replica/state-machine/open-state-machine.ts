@@ -37,6 +37,7 @@ export function* openStateMachine(
     if (stateMachine.opening === undefined) stateMachine.open(storage, index, fail);
     else yield* stateMachine.opening(storage, index, fail);
   }
+  // The snapshot lacks some table definitions. Open the state machine once, only so that it creates those tables.
   if (!isOffline && undefinedTables(sql).length > 0) {
     yield* open(0);
     stateMachine.close?.();
@@ -70,6 +71,7 @@ export function* openStateMachine(
 
 function recordSqlState(storage: DurableStorage, { volatile, stateTables, copy }: StateMachine): void {
   const { sql } = storage;
+  // The key-value store has a `copy` too, but its tables, such as `keys_written`, are built in.
   const isOwnCopy = copy !== undefined && !hasTable(sql, "keys_written");
   if (volatile || (stateTables === undefined && !isOwnCopy)) {
     if (hasSqlState(sql)) sql.exec(`DROP TABLE ${SQL_STATE}`);

@@ -110,9 +110,9 @@ export class StoredState implements Persistence {
    * The bytes of the entries applied since the latest snapshot, plus `ENTRY_WEIGHT_BYTES` for each. Decides when the next
    * snapshot is due.
    */
-  #weight = 0;
+  #bytesSinceSnapshot = 0;
   /** The number of those entries. */
-  #entries = 0;
+  #entriesSinceSnapshot = 0;
   /** `HandlerCosts.replayWork` at the latest snapshot. */
   #takenWork: number;
   #isStorable = true;
@@ -235,25 +235,25 @@ export class StoredState implements Persistence {
     const description = JSON.stringify({ ...about, bytes: bytes.length, time } satisfies Description);
     this.#taken = { index: about.index, time, bytes, description };
     this.#bytes = bytes.length;
-    this.#weight = 0;
-    this.#entries = 0;
+    this.#bytesSinceSnapshot = 0;
+    this.#entriesSinceSnapshot = 0;
     this.#takenWork = this.#replayWork;
   }
 
   recordApplied({ data }: LogEntry): void {
     this.#appliedTime = data.time;
-    this.#weight += data.bytes.length + ENTRY_WEIGHT_BYTES;
-    this.#entries++;
+    this.#bytesSinceSnapshot += data.bytes.length + ENTRY_WEIGHT_BYTES;
+    this.#entriesSinceSnapshot++;
   }
 
   get hasLongReplay(): boolean {
     const limit = Math.max(this.#afterEntries, (MIN_ENTRIES_PER_CHUNK * this.#bytes) / CHUNK_BYTES);
-    return this.#entries >= limit && this.#isStorable && this.#kind.snapshotNeed !== "held";
+    return this.#entriesSinceSnapshot >= limit && this.#isStorable && this.#kind.snapshotNeed !== "held";
   }
 
   /** Makes a snapshot due if any entry was applied since the last snapshot. */
   request(): void {
-    if (this.#weight > 0) this.#weight = Number.POSITIVE_INFINITY;
+    if (this.#bytesSinceSnapshot > 0) this.#bytesSinceSnapshot = Number.POSITIVE_INFINITY;
   }
 
   /** Whether a snapshot is due or in progress. No entry may be applied until it is complete. */
@@ -264,7 +264,7 @@ export class StoredState implements Persistence {
     // was just converted to a `defineObject` state.
     if (need === "due" && this.#stateMachine.snapshot && this.#stateMachine.restore) this.#isStorable = true;
     if (!this.#isStorable || need === "held") return false;
-    if (need === "due" || this.#weight >= Math.max(this.#afterBytes, this.#bytes)) return true;
+    if (need === "due" || this.#bytesSinceSnapshot >= Math.max(this.#afterBytes, this.#bytes)) return true;
     const maxWork = Math.max(WORK_PER_LEAST_BYTE * this.#afterBytes, WORK_PER_STATE_BYTE * this.#bytes);
     return this.#replayWork - this.#takenWork > maxWork;
   }
@@ -330,7 +330,7 @@ export function snapshotAsState(parts: Iterable<Uint8Array> | null, about: Appli
     yield { ...described, rows: [[1, description, rowChecksum(description)]] };
   }
   const tables = STATE_TABLES.map(({ table }) => table);
-  return { tables, rows: rows(), valuesUpTo: () => new Map(), end() {} };
+  return { tables, rows: rows(), takeValuesUpTo: () => new Map(), end() {} };
 }
 
 function* chunksOf(parts: Iterable<Uint8Array>): Generator<Uint8Array, void> {

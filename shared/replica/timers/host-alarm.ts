@@ -53,6 +53,7 @@ export class HostAlarm implements Service {
   #searchedTo: LogIndex = 0;
   /** When the newest entry was appended, rounded down to a multiple of `FOLLOWER_STEP_MS`. */
   #leaderActiveAt = 0;
+  /** The time that the host was last told. Undefined before the first report. */
   #reported: number | null | undefined;
 
   constructor(parts: HostAlarmParts, work: TimedWork) {

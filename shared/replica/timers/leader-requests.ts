@@ -7,6 +7,7 @@ import type { RenewRequest } from "../messages.ts";
 import type { Availability, Outbox } from "../neighbors.ts";
 import { noLeaderError } from "../refusals.ts";
 import type { EventHandlers, Service } from "../services.ts";
+import { ANY_INDEX, AT_ONCE, NEVER } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import type { Turns } from "../turns.ts";
 
@@ -25,7 +26,10 @@ type Question = Pick<RenewRequest, "timers" | "expired">;
 
 /** What one kind of request asks of the leader. */
 export interface Subject {
-  /** Separates the RPC ids of the two kinds, which share a message type. */
+  /**
+   * Renewals and deletions of expired keys share a message type, so both services see every response. One uses even RPC ids
+   * and the other odd ones, so that each recognizes its own.
+   */
   readonly parity: 0 | 1;
   /** With this many RPCs pending, further requests wait and share one RPC. */
   readonly maxRpcs: number;
@@ -53,7 +57,9 @@ interface Pending extends Due {
 
 interface OpenQuestion {
   readonly group: Set<Pending>;
+  /** When to send the question again. */
   askAt: number;
+  /** The leader that got it last. A new leader is asked at once. */
   asked: NodeId | null;
 }
 
@@ -63,8 +69,8 @@ interface OpenQuestion {
  */
 export class LeaderRequests implements Service {
   waiting = 0;
-  dueAt: number = Number.POSITIVE_INFINITY;
-  awaitedIndex: LogIndex = Number.POSITIVE_INFINITY;
+  dueAt: number = NEVER;
+  awaitedIndex: LogIndex = NEVER;
   readonly on: EventHandlers = {
     RenewRequest: (request) => this.#answer(request),
     RenewResponse: ({ call, index }) => this.#recordAnswer(call, index),
@@ -74,6 +80,7 @@ export class LeaderRequests implements Service {
   readonly #parts: LeaderRequestParts;
   readonly #subject: Subject;
   readonly #pending = new DeadlineQueue<Pending>();
+  /** The requests that will share the next RPC. */
   #unsent = new Set<Pending>();
   #unsentCharacters = 0;
   /** Unanswered RPCs, keyed by RPC id. */
@@ -103,10 +110,11 @@ export class LeaderRequests implements Service {
   }
 
   #askSoon(): void {
-    if (this.waiting > 0) this.dueAt = Number.NEGATIVE_INFINITY;
+    if (this.waiting > 0) this.dueAt = AT_ONCE;
   }
 
   #groupUnsent(): void {
+    // Keeps the `Subject.parity`.
     this.#lastRpcId += 2;
     this.#rpcs.set(this.#lastRpcId, { group: this.#unsent, askAt: 0, asked: null });
     this.#unsent = new Set();
@@ -133,9 +141,9 @@ export class LeaderRequests implements Service {
 
   #plan(): void {
     this.waiting = this.#pending.size;
-    this.dueAt = this.#canSendMore ? Number.NEGATIVE_INFINITY : this.#pending.deadline;
+    this.dueAt = this.#canSendMore ? AT_ONCE : this.#pending.deadline;
     for (const { askAt } of this.#rpcs.values()) this.dueAt = Math.min(this.dueAt, askAt);
-    this.awaitedIndex = this.#answered.size > 0 ? 0 : Number.POSITIVE_INFINITY;
+    this.awaitedIndex = this.#answered.size > 0 ? ANY_INDEX : NEVER;
   }
 
   #expire(now: number): void {
@@ -152,14 +160,14 @@ export class LeaderRequests implements Service {
     const { id, outbox } = this.#parts;
     const question = this.#subject.questionOf([...group].flatMap(({ names }) => names));
     if (leader === id) this.#subject.serve(question, (index) => this.#recordAnswer(rpcId, index));
-    else outbox.post({ type: "RenewRequest", from: id, to: leader, call: rpcId, ...question }, false);
+    else outbox.post({ type: "RenewRequest", from: id, to: leader, call: rpcId, ...question });
   }
 
   /** Handles a peer's request. */
   #answer({ from, to, call, ...question }: RenewRequest): void {
     const { outbox, turns } = this.#parts;
     this.#subject.serve(question, (index) => {
-      outbox.post({ type: "RenewResponse", from: to, to: from, call, index }, false);
+      outbox.post({ type: "RenewResponse", from: to, to: from, call, index });
       turns.schedule();
     });
   }

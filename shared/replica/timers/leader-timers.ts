@@ -11,6 +11,7 @@ import type { ReplicaOptions } from "../options.ts";
 import type { Clock } from "../ports.ts";
 import type { Reads } from "../reads/reads.ts";
 import type { EventHandlers, Service } from "../services.ts";
+import { ANY_INDEX, NEVER } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import type { Timers } from "../state-machine/state-machine.ts";
 
@@ -34,6 +35,10 @@ interface TimerRenewal {
   readonly respond: (index: LogIndex) => void;
 }
 
+/** In place of a term: this node does not run the timers. */
+const NOT_RUNNING = 0;
+/** In place of a term: the state was erased, so the timers must be reset even within a term. */
+const ERASED = -1;
 /** A renewal that is not confirmed within this time is dropped. The requesting node has retried by then. */
 const CONFIRM_TIMEOUT_MS = 5000;
 /** The retry delay after Raft has rejected the proposal of a timer's expiry. */
@@ -53,20 +58,20 @@ const ROUTINE = { maxHeartbeatMs: 100, minLeftMs: 15_000, minAgeMs: 3000, maxAge
  * all timers, because it cannot know when its predecessor renewed them.
  */
 export class LeaderTimers implements Service {
-  dueAt: number = Number.POSITIVE_INFINITY;
-  awaitedIndex: LogIndex = 0;
+  dueAt: number = NEVER;
+  awaitedIndex: LogIndex = ANY_INDEX;
   readonly on: EventHandlers = {
     leader: () => this.#review(),
     applyingStopped: () => this.#review(),
     deadline: () => this.#confirmDeferred(),
     erasing: () => {
-      this.#term = -1;
+      this.#term = ERASED;
       this.#review();
     },
   };
   readonly #parts: TimersParts;
-  /** The term in which this node runs the timers; 0 if it does not run them; -1 after the state was erased, to force a reset. */
-  #term: Term = 0;
+  /** The term in which this node runs the timers, or `NOT_RUNNING`, or `ERASED`. */
+  #term: Term = NOT_RUNNING;
   /** The running timers, by name. A timer is removed when its expiry entry is appended to the log. */
   readonly #running = new Map<string, RunningTimer>();
   readonly #queue = new DeadlineQueue<RunningTimer>();
@@ -95,16 +100,17 @@ export class LeaderTimers implements Service {
 
   /** Has `applied` called in this turn. */
   #review(): void {
-    this.awaitedIndex = 0;
+    this.awaitedIndex = ANY_INDEX;
   }
 
   #plan(): void {
     const { applier, raft } = this.#parts;
     const isExpiring = this.#lastExpiryIndex > applier.applied;
-    this.dueAt = isExpiring ? Number.POSITIVE_INFINITY : this.#queue.deadline;
-    if (this.#term <= 0) this.awaitedIndex = this.#term < 0 ? 0 : raft.leadsFrom;
+    this.dueAt = isExpiring ? NEVER : this.#queue.deadline;
+    if (this.#term === ERASED) this.awaitedIndex = ANY_INDEX;
+    else if (this.#term === NOT_RUNNING) this.awaitedIndex = raft.leadsFrom;
     else if (isExpiring) this.awaitedIndex = this.#lastExpiryIndex;
-    else this.awaitedIndex = this.#confirmed.length > 0 ? 0 : Number.POSITIVE_INFINITY;
+    else this.awaitedIndex = this.#confirmed.length > 0 ? ANY_INDEX : NEVER;
   }
 
   /** Returns the time until the timer expires, or null if this node does not run that timer. */
@@ -121,10 +127,10 @@ export class LeaderTimers implements Service {
   #syncWithLeadership(): boolean {
     const { raft, applier } = this.#parts;
     const isActive = applier.applied >= raft.leadsFrom && applier.problem === null;
-    const term = isActive ? raft.term : 0;
+    const term = isActive ? raft.term : NOT_RUNNING;
     if (term === this.#term) return isActive;
     // An expiry that was proposed before the state machine was erased may still be in the log.
-    this.#lastExpiryIndex = isActive && this.#term === -1 ? raft.lastIndex : 0;
+    this.#lastExpiryIndex = isActive && this.#term === ERASED ? raft.lastIndex : 0;
     this.#term = term;
     this.#running.clear();
     this.#queue.takeAll();
@@ -143,6 +149,7 @@ export class LeaderTimers implements Service {
     this.#review();
   }
 
+  /** Starts a timer anew, or removes it if the state machine no longer has it. */
   #restart(name: string, durationMs = this.#timers?.running.get(name)): void {
     const previous = this.#running.get(name);
     if (previous !== undefined) this.#queue.remove(previous);
@@ -240,6 +247,7 @@ export class LeaderTimers implements Service {
     else for (const name of taken) this.#restart(name, PROPOSE_RETRY_MS);
   }
 
+  /** Removes and yields the due timers, as far as the caller iterates. Adds their names to `taken`. */
   *#takeDue(now: number, taken: string[]): Generator<string, void> {
     for (let due = this.#queue.takeDue(now); due !== undefined; due = this.#queue.takeDue(now)) {
       this.#running.delete(due.name);

@@ -87,8 +87,8 @@ export class Appender {
   /** Reserves disk space for new entries. Returns false if there is not enough. */
   #reserveSpace(bytes: number, deletes: () => boolean): boolean {
     const { diskQuota, peerFacts } = this.#parts;
-    const isPlenty = diskQuota.fits(bytes, false) && peerFacts.majorityHasSpace();
-    if (!isPlenty && !(diskQuota.fits(bytes, true) && deletes())) return false;
+    const fitsAsValues = diskQuota.admitValues(bytes) && peerFacts.majorityHasSpace();
+    if (!fitsAsValues && !(diskQuota.fitsDeletion(bytes) && deletes())) return false;
     diskQuota.take(bytes);
     return true;
   }

@@ -3,12 +3,13 @@ import type { BacklogLimits } from "../defaults.ts";
 import { DEFAULT_BACKLOG_LIMITS } from "../defaults.ts";
 
 /**
- * The changes that were applied in about this time may be unapplied too. So the bound grows with the machine's speed, and
- * covers a round trip between regions.
+ * The limit on unapplied changes is raised by the number of changes that were applied in about this time. So the limit grows
+ * with the machine's speed, and covers a round trip between regions.
  */
 const RECENT_MS = 250;
-/** The bound grows at most this much, because the next changes may cost far more than the recent ones. */
+/** The limit grows at most by this factor, because the next changes may cost far more than the recent ones. */
 const MAX_GROWTH = 16;
+
 /**
  * Measures the commands that a leader has appended but not yet applied. Reads and renewals wait for all committed entries, so
  * further commands stay out of the log while the backlog is full.
@@ -32,10 +33,9 @@ export class ApplyBacklog {
   isFull(now: number): boolean {
     const { changes, bytes } = this.#limits;
     if (this.#bytes >= bytes) return true;
-    return (
-      this.#changes >= changes &&
-      this.#changes >= Math.min(MAX_GROWTH * changes, changes + this.#recentAs(now))
-    );
+    if (this.#changes < changes) return false;
+    const raisedLimit = Math.min(MAX_GROWTH * changes, changes + this.#recentChanges(now));
+    return this.#changes >= raisedLimit;
   }
 
   add(index: LogIndex, changes: number, bytes: number): void {
@@ -56,11 +56,12 @@ export class ApplyBacklog {
       count++;
     }
     this.#commands.splice(0, count);
-    this.#recent = this.#recentAs(now) + before - this.#changes;
+    this.#recent = this.#recentChanges(now) + before - this.#changes;
     this.#recentAt = now;
   }
 
-  #recentAs(now: number): number {
+  /** Each applied change counts e^(-age / RECENT_MS). At a steady rate, the sum equals the changes of one `RECENT_MS`. */
+  #recentChanges(now: number): number {
     return this.#recent * Math.exp(Math.min(0, this.#recentAt - now) / RECENT_MS);
   }
 }

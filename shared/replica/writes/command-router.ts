@@ -18,6 +18,7 @@ import type { Policy } from "../policy.ts";
 import { deposedError, MAX_WAITING, overloadedError } from "../refusals.ts";
 import type { CommandOutcome } from "../requests.ts";
 import type { EventHandlers, Service } from "../services.ts";
+import { NEVER } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import { WORK_PER_TURN } from "../state-machine/work.ts";
 import type { Turns } from "../turns.ts";
@@ -51,6 +52,7 @@ interface RouterParts {
   readonly turns: Turns;
 }
 
+/** See `#originBoot`. */
 const BOOTS_PER_GENERATION = 2 ** 32;
 
 /** Routes commands to the leader: into this node's own log, or to the node that leads. */
@@ -69,6 +71,7 @@ export class CommandRouter implements Service {
   readonly commands: PendingProposals;
   readonly #parts: RouterParts;
   readonly #batcher: ProposalBatcher;
+  /** The time of the last `route`. */
   #routedAt = 0;
   /** null unless this node leads. */
   #leaderLog: LeaderLog | null = null;
@@ -107,13 +110,13 @@ export class CommandRouter implements Service {
     return hasUnsent ? Math.min(deadline, this.#sendsAt) : deadline;
   }
 
-  /** When to send the commands that the last turn held back. That time may already have passed. */
+  /** When to send the commands that the last turn held back. `NEVER` if they wait for an event, and not for a time. */
   get #sendsAt(): number {
     const { outbox, raft } = this.#parts;
     const { role, leader } = raft;
     const heldUntil = role !== "Leader" && leader !== null ? outbox.forwardsAt(leader) : this.#batcher.until;
     const until = Math.max(this.commands.holdUntil, heldUntil);
-    return until > this.#routedAt ? until : Number.POSITIVE_INFINITY;
+    return until > this.#routedAt ? until : NEVER;
   }
 
   /** Rejects the commands that have timed out, and requeues those that the leader has not answered. */
@@ -198,7 +201,7 @@ export class CommandRouter implements Service {
     // release does not accept an RPC in parts.
     const share = peerFacts.hasFailures(leader) ? 1 / 4 : 1;
     const batch = commands.takeUnsent(share * raft.settings.maxMessageBytes);
-    if (batch.length > 0) outbox.post(commands.forward(batch, leader, members.runOf(leader), now), false);
+    if (batch.length > 0) outbox.post(commands.forward(batch, leader, members.runOf(leader), now));
   }
 
   /**
@@ -309,14 +312,14 @@ export class CommandRouter implements Service {
     // longer. One with an idempotency key keeps its place, because applying it answers the client's retry.
     const newest = this.#forwards.get(from);
     const mayDrop = this.#leaderLog !== null && policy.handlers === undefined && command.call === undefined;
-    if (mayDrop && newest?.boot === boot && sequence < newest.floor)
-      return { sequence, outcome: "refused", reason: "abandoned" };
+    const isAbandoned = newest?.boot === boot && sequence < newest.floor;
+    if (mayDrop && isAbandoned) return { sequence, outcome: "refused", reason: "abandoned" };
     return { sequence, ...this.#propose({ node: from, boot, sequence, floor }, command, now) };
   }
 
   #respond({ from, to, boot, call }: Forward, results: readonly ForwardResult[]): void {
     const { run } = this.#parts.incarnations;
-    this.#parts.outbox.post({ type: "ForwardResponse", from: to, to: from, boot, call, run, results }, false);
+    this.#parts.outbox.post({ type: "ForwardResponse", from: to, to: from, boot, call, run, results });
   }
 
   #propose(from: Origin, command: ProposedCommand, now: number): Proposed {

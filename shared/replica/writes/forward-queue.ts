@@ -10,7 +10,8 @@ export class ForwardQueue {
   readonly #maxBytes: () => number;
   /** The first message may have results for its first commands. */
   readonly #messages: { readonly forward: Forward; readonly results: ForwardResult[] }[] = [];
-  readonly #keys = new Set<string>();
+  /** The `keyOf` each queued command that has no result yet. */
+  readonly #waitingKeys = new Set<string>();
   #bytes = 0;
 
   /** Messages that arrive while `maxBytes` are waiting are dropped, and their senders retry. */
@@ -23,18 +24,20 @@ export class ForwardQueue {
   }
 
   /**
-   * Queues a message whose first commands already have `results`. A sender repeats unanswered commands every second. Such
-   * copies are dropped, and get no result.
+   * Queues a message. `results` are those of its first commands, and must be empty unless the queue is.
+   *
+   * A sender repeats unanswered commands every second. Copies of waiting commands are dropped, and get no result.
    */
   add(message: Forward, results: ForwardResult[]): void {
     if (this.#bytes >= this.#maxBytes()) return;
-    const commands = message.commands.filter((command) => !this.#keys.has(keyOf(message, command)));
+    const commands = message.commands.filter((command) => !this.#waitingKeys.has(keyOf(message, command)));
     if (commands.length === 0) return;
-    // A command's bytes may be a view that keeps the whole message in memory.
-    const kept = commands.length === message.commands.length ? commands : commands.map(withOwnBytes);
+    // A command's bytes may be a view of the whole message. Copy them, or the dropped commands would stay in memory uncounted.
+    const hasDropped = commands.length < message.commands.length;
+    const kept = hasDropped ? commands.map(withOwnBytes) : commands;
     this.#messages.push({ forward: { ...message, commands: kept }, results });
     for (const command of kept.slice(results.length)) {
-      this.#keys.add(keyOf(message, command));
+      this.#waitingKeys.add(keyOf(message, command));
       this.#bytes += command.bytes.length + BYTES_PER_COMMAND;
     }
   }
@@ -44,8 +47,9 @@ export class ForwardQueue {
     propose: (forward: Forward, command: Command) => ForwardResult,
   ): { readonly forward: Forward; readonly results: readonly ForwardResult[] } | undefined {
     const { forward, results } = this.#messages[0]!;
+    // Results are in the order of the commands, so this is the first command without one.
     const command = forward.commands[results.length]!;
-    this.#keys.delete(keyOf(forward, command));
+    this.#waitingKeys.delete(keyOf(forward, command));
     this.#bytes -= command.bytes.length + BYTES_PER_COMMAND;
     results.push(propose(forward, command));
     return results.length === forward.commands.length ? this.#messages.shift() : undefined;

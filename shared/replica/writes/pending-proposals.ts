@@ -34,9 +34,9 @@ type IsUnderWay = (rpcId: number) => boolean;
 type OutcomeOfRefusal = (reason: string, command: PendingCommand) => CommandOutcome | undefined;
 
 /** A command is sent again if the leader does not respond within this time, unless its RPC is still queued or in flight. */
-const answerTimeoutMs = 1000;
+const ANSWER_TIMEOUT_MS = 1000;
 /** The retry delay after the leader has refused a command. */
-const refusalPauseMs = 20;
+const REFUSAL_PAUSE_MS = 20;
 
 export class PendingProposals {
   readonly #node: NodeId;
@@ -48,6 +48,7 @@ export class PendingProposals {
   readonly #unsent = new UnsentQueue(this.#pending);
   #nextSequence = 1;
   #bytes = 0;
+  /** Lower bounds on the next timeout (`expire`) and the next resend (`retry`). */
   #nextDeadline = Number.POSITIVE_INFINITY;
   #nextCheck = Number.POSITIVE_INFINITY;
   #nextRpc = 1;
@@ -151,12 +152,12 @@ export class PendingProposals {
   /** Requeues a command after a failed attempt, with a short retry delay. */
   putBack(pending: PendingCommand, now: number): void {
     this.#requeue(pending);
-    this.#holdUntil = Math.max(this.#holdUntil, now + refusalPauseMs);
+    this.#holdUntil = Math.max(this.#holdUntil, now + REFUSAL_PAUSE_MS);
   }
 
   /**
-   * Handles the leader's refusal of a command, normally by retrying. If the disks are full or the state machine's `Admission`
-   * objects, the client is told instead. That promises that the command had no effect, so it is done only if no earlier
+   * Handles the leader's refusal of a command, normally by retrying. If the disks are full or the policy has a result for the
+   * refusal, the client is told instead. That promises that the command had no effect, so it is done only if no earlier
    * attempt can have reached a log.
    */
   recordRefused(pending: PendingCommand, reason: string, now: number): void {
@@ -182,7 +183,7 @@ export class PendingProposals {
       pending.attempt = { type: "sent", rpcId, since: now };
       pending.openRpcs = [...pending.openRpcs, open];
     }
-    this.#nextCheck = Math.min(this.#nextCheck, now + answerTimeoutMs);
+    this.#nextCheck = Math.min(this.#nextCheck, now + ANSWER_TIMEOUT_MS);
     const forwarded = commands.map(({ sequence, schema, bytes, call }) =>
       call === undefined ? { sequence, floor, schema, bytes } : { sequence, floor, schema, bytes, call },
     );
@@ -294,8 +295,8 @@ export class PendingProposals {
       if (attempt.type !== "sent") continue;
       // The wait begins again when the leader answers an earlier RPC, and while this RPC is still under way.
       if (attempt.rpcId > this.#answered.rpcId) attempt.since = Math.max(attempt.since, this.#answered.at);
-      if (attempt.since + answerTimeoutMs <= now && isUnderWay?.(attempt.rpcId)) attempt.since = now;
-      const checkAt = attempt.since + answerTimeoutMs;
+      if (attempt.since + ANSWER_TIMEOUT_MS <= now && isUnderWay?.(attempt.rpcId)) attempt.since = now;
+      const checkAt = attempt.since + ANSWER_TIMEOUT_MS;
       if (checkAt <= now) late.push(pending);
       else this.#nextCheck = Math.min(this.#nextCheck, checkAt);
     }

@@ -46,6 +46,7 @@ export class ProposalBatcher {
   readonly #outbox: Outbox;
   /** The last log index of the previous batch. Null if that batch is applied, or if no command has to wait for it. */
   #awaited: LogIndex | null = null;
+  /** The end of the wait for the previous batch, or of the wait for more commands after it. */
   #until = Number.NEGATIVE_INFINITY;
   /**
    * With distant followers, pipelined RPCs are spaced out, and commands are held until the next RPC may start. This is that

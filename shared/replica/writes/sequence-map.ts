@@ -1,12 +1,12 @@
 import { invariant } from "../../errors.ts";
 
-const minCapacity = 64;
+const MIN_CAPACITY = 64;
 /** An empty table up to this size is not shrunk, because more items will follow. */
-const maxKept = 4096;
+const MAX_KEPT = 4096;
 /** The multiplier for Fibonacci hashing: about 2^32 divided by the golden ratio. */
-const goldenRatio = 0x9e3779b1;
+const GOLDEN_RATIO = 0x9e3779b1;
 /** Marks an empty bucket. It cannot be mistaken for a key, because sequence numbers are never negative. */
-const free = -1;
+const FREE = -1;
 
 /**
  * A hash table with open addressing, keyed by sequence numbers that mostly leave in the order in which they came.
@@ -18,9 +18,9 @@ const free = -1;
  * with their values.
  */
 export class SequenceMap<Value> {
-  #sequences = freeSequences(minCapacity);
-  #values: (Value | undefined)[] = freeValues(minCapacity);
-  #mask = minCapacity - 1;
+  #sequences = freeSequences(MIN_CAPACITY);
+  #values: (Value | undefined)[] = freeValues(MIN_CAPACITY);
+  #mask = MIN_CAPACITY - 1;
   #size = 0;
   /** A lower bound for the sequence numbers in the table. */
   #floor = 0;
@@ -59,17 +59,17 @@ export class SequenceMap<Value> {
     this.#size--;
     // Backward-shift deletion: an item that was displaced past the gap moves into it, or lookups would miss it.
     const mask = this.#mask;
-    for (let next = (place + 1) & mask; this.#sequences[next] !== free; next = (next + 1) & mask) {
+    for (let next = (place + 1) & mask; this.#sequences[next] !== FREE; next = (next + 1) & mask) {
       const away = (next - this.#homeOf(this.#sequences[next]!)) & mask;
       if (away < ((next - place) & mask)) continue;
       this.#sequences[place] = this.#sequences[next]!;
       this.#values[place] = this.#values[next];
       place = next;
     }
-    this.#sequences[place] = free;
+    this.#sequences[place] = FREE;
     this.#values[place] = undefined;
     // Frees the memory that a burst needed.
-    if (this.#size === 0 && this.#sequences.length > maxKept) this.#resize(minCapacity);
+    if (this.#size === 0 && this.#sequences.length > MAX_KEPT) this.#resize(MIN_CAPACITY);
     return value;
   }
 
@@ -78,12 +78,12 @@ export class SequenceMap<Value> {
     if (this.#size === 0) return null;
     // Items mostly leave in order, so the new lowest number is nearly always just above the previous one. Try a few numbers
     // from there, and scan the whole table only if none is present.
-    for (let step = 0; step < minCapacity; step++) {
+    for (let step = 0; step < MIN_CAPACITY; step++) {
       if (this.has(this.#floor)) return this.#floor;
       this.#floor++;
     }
     let lowest = Number.POSITIVE_INFINITY;
-    for (const sequence of this.#sequences) if (sequence !== free && sequence < lowest) lowest = sequence;
+    for (const sequence of this.#sequences) if (sequence !== FREE && sequence < lowest) lowest = sequence;
     // Math.trunc turns the table's float into a small integer in V8.
     this.#floor = Math.trunc(lowest);
     return this.#floor;
@@ -102,7 +102,7 @@ export class SequenceMap<Value> {
     const { length } = this.#sequences;
     for (let place = 0; place < length; place++) {
       const sequence = this.#sequences[place]!;
-      if (sequence !== free && isWanted(this.#values[place] as Value)) wanted.push(sequence);
+      if (sequence !== FREE && isWanted(this.#values[place] as Value)) wanted.push(sequence);
     }
     wanted.sort((a, b) => a - b);
     return wanted.map((sequence) => this.get(sequence) as Value);
@@ -112,13 +112,13 @@ export class SequenceMap<Value> {
   #placeOf(sequence: number): number {
     const sequences = this.#sequences;
     let place = this.#homeOf(sequence);
-    while (sequences[place] !== sequence && sequences[place] !== free) place = (place + 1) & this.#mask;
+    while (sequences[place] !== sequence && sequences[place] !== FREE) place = (place + 1) & this.#mask;
     return place;
   }
 
   /** The first bucket to probe: multiplicative hashing of the low 32 bits (Knuth, volume 3, 6.4). */
   #homeOf(sequence: number): number {
-    return Math.imul(sequence, goldenRatio) >>> Math.clz32(this.#mask);
+    return Math.imul(sequence, GOLDEN_RATIO) >>> Math.clz32(this.#mask);
   }
 
   #resize(capacity: number): void {
@@ -128,7 +128,7 @@ export class SequenceMap<Value> {
     this.#values = freeValues(capacity);
     this.#mask = capacity - 1;
     for (let from = 0; from < sequences.length; from++) {
-      if (sequences[from] === free) continue;
+      if (sequences[from] === FREE) continue;
       const place = this.#placeOf(sequences[from]!);
       this.#sequences[place] = sequences[from]!;
       this.#values[place] = values[from];
@@ -137,7 +137,7 @@ export class SequenceMap<Value> {
 }
 
 function freeSequences(capacity: number): Float64Array {
-  return new Float64Array(capacity).fill(free);
+  return new Float64Array(capacity).fill(FREE);
 }
 
 function freeValues<Value>(capacity: number): (Value | undefined)[] {

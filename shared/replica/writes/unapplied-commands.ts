@@ -12,6 +12,9 @@ interface FromOneBoot {
   readonly indexes: SequenceMap<LogIndex>;
 }
 
+/** With more origins than this, the empty ones are removed. */
+const MAX_ORIGINS = 8;
+
 /** Commands in the log that are not applied yet, by their origin. */
 export class UnappliedCommands {
   /**
@@ -57,7 +60,7 @@ export class UnappliedCommands {
     }
     // Remove the records of senders without unapplied commands, or each restart of a node would leave one behind. Wait until
     // there are many records, because a running node soon needs its record again.
-    if (this.#origins.length > maxEmpty) {
+    if (this.#origins.length > MAX_ORIGINS) {
       this.#origins = this.#origins.filter(({ indexes }) => indexes.size > 0);
     }
   }
@@ -67,6 +70,3 @@ export class UnappliedCommands {
     return undefined;
   }
 }
-
-/** With more origins than this the empty ones are removed. */
-const maxEmpty = 8;

@@ -14,6 +14,7 @@ import type { Clock } from "../ports.ts";
 import { MAX_WAITING, queueTimeoutError } from "../refusals.ts";
 import type { CommandOutcome, RequestOptions, StartWrite } from "../requests.ts";
 import type { EventHandlers, Service } from "../services.ts";
+import { EVERY_TURN, NEVER } from "../services.ts";
 import type { Applier } from "../state-machine/applier.ts";
 import type { Command } from "../state-machine/command.ts";
 import type { Turns } from "../turns.ts";
@@ -67,8 +68,8 @@ export interface Tally {
  */
 export class WriteQueue implements Service {
   waiting = 0;
-  dueAt: number = Number.POSITIVE_INFINITY;
-  pollAt: number = Number.POSITIVE_INFINITY;
+  dueAt: number = NEVER;
+  pollAt: number = NEVER;
   readonly on: EventHandlers = { reject: (errorOf) => this.#rejectAll(errorOf("none")) };
   /** The waiting writes of each size. They count against separate limits, so that large writes cannot crowd out small ones. */
   readonly large: Tally = { count: 0, bytes: 0 };
@@ -81,8 +82,9 @@ export class WriteQueue implements Service {
   readonly #waiting = new DeadlineQueue<WaitingWrite>();
   /** The large writes that may still be accepted, in order of arrival. */
   readonly #line = new Set<WaitingWrite>();
-  /** The first write of each connection is a large one. */
+  /** The waiting writes of each connection, in order. The first is always a large one. */
   readonly #ofConnections = new Map<object, Set<WaitingWrite>>();
+  /** The waiting writes, by idempotency key. */
   readonly #ofCalls = new Map<string, Set<WaitingWrite>>();
 
   constructor(parts: WriteQueueParts) {
@@ -98,7 +100,10 @@ export class WriteQueue implements Service {
     );
   }
 
-  /** Returns as what a new write must wait here, or null if it need not. A small one waits behind its connection's writes. */
+  /**
+   * Returns the kind under which a write must wait here, or null if it need not wait. A small write waits only behind its
+   * connection's writes. A write with `waitedMs` has already left the queue.
+   */
   lineOf(command: Command, { mayWait, waitedMs, connection }: RequestOptions): "large" | "small" | null {
     if (!mayWait || waitedMs !== undefined) return null;
     if (this.isLarge(command)) return "large";
@@ -137,8 +142,9 @@ export class WriteQueue implements Service {
       this.#bytesInFlight -= length;
       const sample = this.#takeSample();
       this.#window.end(inFlight, sample, hasSucceeded);
-      if (!hasSucceeded && waitedMs > timeoutMs && sample.now >= inFlight.now + timeoutMs)
-        this.#overloadedUntil = sample.now + OVERLOAD_MS;
+      // `timeoutMs` is the time that was left when the write came out of the queue.
+      const hasTimedOut = !hasSucceeded && sample.now >= inFlight.now + timeoutMs;
+      if (hasTimedOut && waitedMs > timeoutMs) this.#overloadedUntil = sample.now + OVERLOAD_MS;
       if (this.#line.size > 0) this.#parts.turns.schedule();
     };
     outcome.then(end(true), end(false));
@@ -209,6 +215,7 @@ export class WriteQueue implements Service {
    */
   #isTooLate({ deadline, options }: WaitingWrite, now: number): boolean {
     if (now >= this.#overloadedUntil || this.#line.size === 1) return false;
+    // A write needs twice the last latency, but is never passed over in the first half of its timeout.
     return deadline - now < Math.min(2 * this.#window.latencyMs, options.timeoutMs / 2);
   }
 
@@ -254,7 +261,7 @@ export class WriteQueue implements Service {
     tally.bytes += sign * bytes;
     this.waiting += sign;
     this.dueAt = this.#waiting.deadline;
-    this.pollAt = this.waiting > 0 ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
+    this.pollAt = this.waiting > 0 ? EVERY_TURN : NEVER;
   }
 }
 

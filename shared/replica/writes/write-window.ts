@@ -50,7 +50,9 @@ export class WriteWindow {
   /** How long the last write took. */
   latencyMs = 0;
   readonly #limits: WriteQueueLimits;
+  /** The window: the total cost that may be in flight. */
   #size: number;
+  /** The total cost and the number of the writes in flight. */
   #cost = 0;
   #count = 0;
   /** How long a write waited for anything but large writes, when there was last no queue. */
@@ -98,6 +100,7 @@ export class WriteWindow {
     // large writes queue for a disk.
     const othersMs = (1 - ownShare) * Math.min(latencyMs, TURNS_PER_WRITE * this.#turnWaitMs(write, sample));
     const allowedMs = QUEUE_MS + PIPELINE_DEPTH * Math.max(this.#aloneMs, othersMs);
+    // Latency is about proportional to the cost in flight, so `factor * write.totalCost` would have taken `allowedMs`.
     const factor = Math.min(MAX_GROWTH, allowedMs / latencyMs);
     if (factor < 1) this.#size = Math.min(this.#size, factor * write.totalCost);
     else if (hasSucceeded)

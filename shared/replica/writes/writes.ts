@@ -87,7 +87,7 @@ export class Writes {
     return await writeQueue.add(write);
   }
 
-  /** Makes a command pending, once it has passed the write queue. */
+  /** Makes a command pending, once it has passed the write queue. A command that needs a higher version is held first. */
   #accept(command: Command, options: RequestOptions): Promise<CommandOutcome> {
     const { checks, clock, commands, policy, reporter, router, turns, versionHold, writeQueue } = this.#parts;
     const { stateMachine } = this.#parts.options;
@@ -100,6 +100,7 @@ export class Writes {
     };
     if (call !== undefined && this.hasApplied(call)) return this.#repeat(call, schema);
 
+    // A local command is neither sent nor stored, so the size limits do not apply to it.
     const size = !forward && policy.isLocal?.(schema) ? 0 : bytes.length;
     const refusal =
       checks.refusalOf(options, commands.count, size) ??
@@ -109,12 +110,12 @@ export class Writes {
     if (stateMachine.since?.(schema, bytes) === null)
       return Promise.reject(unknownCommandError(stateMachine, command));
 
-    const leftQueue = options.waitedMs !== undefined && writeQueue?.isLarge(command) ? writeQueue : null;
+    // The write queue keeps counting the large writes that it has released, until they have an outcome.
+    const hasLeftQueue = options.waitedMs !== undefined;
+    const countingQueue = hasLeftQueue && writeQueue?.isLarge(command) ? writeQueue : null;
     if (versionHold.mustWait(command, options)) {
-      const held = versionHold
-        .hold(command, options)
-        .then((timeoutMs) => this.#accept(command, { ...options, timeoutMs }));
-      leftQueue?.countHeld(command, held);
+      const held = this.#acceptAfterHold(command, options);
+      countingQueue?.countHeld(command, held);
       return held;
     }
 
@@ -124,8 +125,15 @@ export class Writes {
     const pending = commands.add({ schema, bytes, size, deadline, forward, call, resolve, reject });
     if (options.isDeferrable) router.defer(pending, clock.now());
     turns.schedule();
-    leftQueue?.track(command, options, outcome);
+    countingQueue?.track(command, options, outcome);
     return outcome;
+  }
+
+  /** Waits for the version that the command needs. Then repeats all checks, because their results may have changed. */
+  #acceptAfterHold(command: Command, options: RequestOptions): Promise<CommandOutcome> {
+    return this.#parts.versionHold
+      .hold(command, options)
+      .then((timeoutMs) => this.#accept(command, { ...options, timeoutMs }));
   }
 
   /** Answers the clients of a command that has just been applied. */
@@ -148,7 +156,7 @@ export class Writes {
     });
   }
 
-  /** False once the loop has halted, because the lookup may read rows that a snapshot has replaced. */
+  /** Whether the call is applied. False once the loop has halted, because a snapshot may have replaced the rows to look in. */
   hasApplied(call: IdempotencyKey): boolean {
     const { applier, turns } = this.#parts;
     return turns.isRunning && applier.dedup.calls.indexOf(call.id) !== undefined;
@@ -166,6 +174,7 @@ export class Writes {
 
   #callRefusal(call: IdempotencyKey): RaftLiteError | null {
     const { applier, logClock, options, policy } = this.#parts;
+    // This node made the key itself, to seed random numbers. The client sent none, so it must not get an error about one.
     if (call.id.startsWith(SEED_MARK)) return null;
     const times = { applied: applier.appliedTime, current: logClock.now() };
     const maxCalls = MAX_CALLS[options.isDurableObject ? "durableObject" : "process"];

@@ -5,6 +5,7 @@ import type { LogTail } from "../../replica/log/log-tail.ts";
 import type { Clock } from "../../replica/ports.ts";
 import type { KeyRange } from "../../replica/requests.ts";
 import type { Service } from "../../replica/services.ts";
+import { ANY_INDEX, NEVER } from "../../replica/services.ts";
 import type { Applier } from "../../replica/state-machine/applier.ts";
 import type { Respond } from "../../replica/timers/leader-requests.ts";
 import type { Appender } from "../../replica/writes/appender.ts";
@@ -28,7 +29,7 @@ const MAX_STEPS = 256;
  * to see them. The leader's clock decides here too.
  */
 export class ExpiredDeletions implements Service {
-  awaitedIndex: LogIndex = Number.POSITIVE_INFINITY;
+  awaitedIndex: LogIndex = NEVER;
   readonly #parts: DeletionsParts;
   readonly #expiries: Expiries;
   #term: Term = 0;
@@ -53,9 +54,10 @@ export class ExpiredDeletions implements Service {
     const { clock, raft } = this.#parts;
     if (raft.role !== "Leader") return;
     const index = this.ensure(() => keys.map((key) => ({ key, isPrefix: false })), clock.now());
+    // A string is the reason for a refusal. The sender asks again.
     if (typeof index === "string") return;
     this.#requests.push({ index, term: raft.term, respond });
-    this.awaitedIndex = 0;
+    this.awaitedIndex = ANY_INDEX;
   }
 
   applied(): void {
@@ -63,7 +65,7 @@ export class ExpiredDeletions implements Service {
     // In another term, a different entry may have that index.
     const current = this.#requests.filter(({ term }) => term === raft.term);
     this.#requests = current.filter(({ index }) => index > applier.applied);
-    if (this.#requests.length === 0) this.awaitedIndex = Number.POSITIVE_INFINITY;
+    if (this.#requests.length === 0) this.awaitedIndex = NEVER;
     for (const { index, respond } of current) if (index <= applier.applied) respond(applier.applied);
   }
 
@@ -95,6 +97,7 @@ export class ExpiredDeletions implements Service {
     return found.reduce((last, one) => Math.max(last, this.#deleting.get(idOf(one))!), 0);
   }
 
+  /** Updates `#expiring` and `#deleting` for the entries that were appended or applied since the last call. */
   #followLog(): void {
     const { applier, raft } = this.#parts;
     if (this.#term !== raft.term) {
@@ -123,6 +126,7 @@ export class ExpiredDeletions implements Service {
   /** Finds the puts that have expired before they are applied, as after a restart or when `update` keeps an expiry time. */
   #inUnappliedPuts(ranges: readonly KeyRange[], time: number): ExpiredKey[] {
     if (this.#earliest > time) return [];
+    // The loop below recomputes the bound, which may still reflect applied entries.
     this.#earliest = Number.POSITIVE_INFINITY;
     const keys = new Set(ranges.map(({ key }) => key));
     const prefixes = ranges.filter(({ isPrefix }) => isPrefix);

@@ -35,6 +35,7 @@ export class ExpiredReads {
   readonly #parts: ReadsParts;
   readonly #requests: LeaderRequests;
   readonly #expiries: Expiries;
+  /** The search steps of all reads since the event loop last ran. */
   #steps = 0;
   #pause: Promise<void> | null = null;
 
@@ -76,14 +77,14 @@ export class ExpiredReads {
 
   /** Reads must work on a disk that has no space even for a deletion. This node's clock then decides alone. */
   get #canDelete(): boolean {
-    return this.#parts.diskQuota.fits(1, true);
+    return this.#parts.diskQuota.fitsDeletion(1);
   }
 
   #isDue(time: number): boolean {
     return (this.#expiries.nextAt ?? Number.POSITIVE_INFINITY) <= time;
   }
 
-  /** Resolves with whether a prefix was searched key by key. */
+  /** Has the expired keys in `ranges` deleted. Resolves with whether a prefix was searched key by key. */
   async #remove(ranges: readonly KeyRange[], time: number, deadline: number): Promise<boolean> {
     let hasSearched = false;
     for (let pass = 0; pass < MAX_PASSES; pass++) {

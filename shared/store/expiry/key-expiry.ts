@@ -6,6 +6,7 @@ import type { ReplicaOptions } from "../../replica/options.ts";
 import type { Clock } from "../../replica/ports.ts";
 import type { Reads } from "../../replica/reads/reads.ts";
 import type { Service, Services } from "../../replica/services.ts";
+import { EVERY_TURN, NEVER } from "../../replica/services.ts";
 import type { Applier } from "../../replica/state-machine/applier.ts";
 import { CLOCK_POLL_MS, CONFIRM_MS, FOLLOWER_DELAY_MS, HostAlarm } from "../../replica/timers/host-alarm.ts";
 import type { Turns } from "../../replica/turns.ts";
@@ -128,15 +129,15 @@ export class KeyExpiry implements Service {
   get dueAt(): number {
     const { clock, options, raft } = this.#parts;
     const waitMs = this.#waitMs;
-    if (waitMs === Number.POSITIVE_INFINITY) return waitMs;
+    if (waitMs === Number.POSITIVE_INFINITY) return NEVER;
     const now = clock.now();
     const at = Math.max(this.#notBefore, waitMs > 0 ? now + Math.min(waitMs, CLOCK_POLL_MS) : 0);
     // A pending timer would keep a quiesced Durable Object in memory, and billed. Its alarm wakes it instead.
-    return at > now && raft.quiet && options.onAlarmTime !== undefined ? Number.POSITIVE_INFINITY : at;
+    return at > now && raft.quiet && options.onAlarmTime !== undefined ? NEVER : at;
   }
 
   get pollAt(): number {
-    return this.#round === null ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
+    return this.#round === null ? NEVER : EVERY_TURN;
   }
 
   /** Ends the round if this node has lost leadership, the clock was set back, or no further round follows at once. */
@@ -177,12 +178,14 @@ export class KeyExpiry implements Service {
     const command = this.#expiries.due(dueAt, unapplied);
     if (command === null) return;
     const checksum = crc32c(command.bytes);
-    if (checksum === this.#checksum && this.#lastAppended.term === raft.term) {
+    const hadNoEffect = checksum === this.#checksum && this.#lastAppended.term === raft.term;
+    if (hadNoEffect) {
       this.#backOff(now);
       return;
     }
     const { changes } = this.#expiries;
     const previous = this.#round;
+    // `changes` also counts the previous round's own deletions.
     const written = previous === null ? 0 : Math.max(0, changes - previous.changes - previous.keys);
     // An operation on a prefix creates no expiring keys, so it counts as one change.
     let queued = 0;

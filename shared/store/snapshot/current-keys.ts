@@ -30,7 +30,7 @@ export function copyCurrentKeys(
   return {
     tables: [...new Set([KEYS, SEGMENTS, DELETIONS, WRITTEN, ...lockRows].map(({ table }) => table))],
     rows: rows(),
-    valuesUpTo: (index) => locations.takeUpTo(index),
+    takeValuesUpTo: (index) => locations.takeUpTo(index),
     end: () => scan.close(),
   };
 }

@@ -89,7 +89,7 @@ test("a follower delays forwarding while another member at the leader's address 
   network.cuts.add(() => true);
   expect(rpc.forwardsAt(leader.id)).toBeLessThan(Number.POSITIVE_INFINITY);
   for (let id = 0; id < MAX_PIPELINED_RPCS; id++)
-    rpc.post({ type: "ReadIndex", from: followers[0]!.id, to: `old-${id}`, term: 1, readId: id }, false);
+    rpc.post({ type: "ReadIndex", from: followers[0]!.id, to: `old-${id}`, term: 1, readId: id });
   rpc.flush(0);
   expect(rpc.forwardsAt(leader.id)).toBe(Number.POSITIVE_INFINITY);
 });
@@ -102,7 +102,7 @@ test("RPCs from before a restart from a snapshot count toward the in-flight limi
   const rpcOf = (at: number): RpcClient => opens.mock.settledResults.at(at)!.value.rpc;
   vi.spyOn(KnownPeers.prototype, "addressOf").mockReturnValue(`http://${leader.id.toLowerCase()}.example`);
   for (let id = 0; id < MAX_PIPELINED_RPCS; id++)
-    rpcOf(at).post({ type: "ReadIndex", from, to: `old-${id}`, term: 1, readId: id }, false);
+    rpcOf(at).post({ type: "ReadIndex", from, to: `old-${id}`, term: 1, readId: id });
   rpcOf(at).flush(0);
   const [, , startFrom] = opens.mock.calls[at]!;
   startFrom(() => {});
