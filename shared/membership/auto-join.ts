@@ -31,11 +31,16 @@ export interface Surveyor {
 }
 
 export interface AutoJoinPlan {
+  /** `found` is the verb: this node may bootstrap a new cluster. */
   readonly action: "found" | "join" | "wait";
   /** The join request to send if `action` is `join`. */
   readonly joins?: JoinOptions;
   /** Why the node is not a member yet, in one line. */
   readonly reason: string;
+  /**
+   * Whether the peer list names this node itself. Only then may the node bootstrap, with the list's length as the cluster
+   * size.
+   */
   readonly isListed: boolean;
   /** The nodes that have told auto-join which cluster they are in, if any. Keyed by address. */
   readonly answers: ReadonlyMap<string, Pick<Introduction, "storeId" | "clusterId">>;

@@ -29,24 +29,24 @@ interface ReconcilerParts {
 export class Reconciler {
   readonly #parts: ReconcilerParts;
   readonly #discoveryDone = Promise.withResolvers<void>();
-  /** True until a joining node with existing data has checked that this data belongs to the cluster that it was told to join. */
-  #checksCluster: boolean;
+  /** Whether this node was started with existing data and `--join`, and `#checkCluster` has not finished. */
+  #mustCheckCluster: boolean;
   /** The provisional configuration that the core has, as JSON. */
   #provisional = "";
 
   constructor(parts: ReconcilerParts) {
     this.#parts = parts;
-    this.#checksCluster = parts.options.start?.type === "join" && parts.log.clusterId !== null;
+    this.#mustCheckCluster = parts.options.start?.type === "join" && parts.log.clusterId !== null;
   }
 
   get discoveryDone(): Promise<void> {
     return this.#discoveryDone.promise;
   }
 
-  /** Whether `reconcile` has nothing to repeat. The core may decline any request, so it is repeated in every turn until then. */
+  /** Whether `reconcile` has nothing left to request. Until then it must run in every turn, because the core may decline. */
   isSettled(now: number): boolean {
     const { applicants, directory, outdatedAddresses, raft } = this.#parts;
-    if (this.#checksCluster || raft.configurationIndex === 0) return false;
+    if (this.#mustCheckCluster || raft.configurationIndex === 0) return false;
     if (raft.role !== "Leader") return true;
     return (
       !hasOpenSlot(raft.configuration) &&
@@ -58,7 +58,7 @@ export class Reconciler {
 
   reconcile(now: number): void {
     const { directory, raft } = this.#parts;
-    if (this.#checksCluster) this.#checkCluster();
+    if (this.#mustCheckCluster) this.#checkCluster();
     if (raft.configurationIndex === 0) this.#offerProvisional(now);
     else if (raft.role === "Leader") this.#changeConfiguration(now);
     if (!directory.discovery.isDiscovering) this.#discoveryDone.resolve();
@@ -71,6 +71,7 @@ export class Reconciler {
     if (json === this.#provisional) return;
     this.#provisional = json;
     core.setProvisional(configuration, now);
+    // Auto-join has taken back its permission to bootstrap, so a campaign that has begun must end too.
     if (configuration === null && options.start?.type === "auto-join") core.withdraw(now);
   }
 
@@ -87,6 +88,7 @@ export class Reconciler {
 
   #storeNewAddress(now: number): void {
     const { core, directory, outdatedAddresses, raft } = this.#parts;
+    // A new address is not worth waking the cluster for. At the first cluster version, the configuration cannot be changed.
     if (raft.quiet || directory.versions.inForce === FIRST_CLUSTER_VERSION) return;
     const moved = outdatedAddresses.next(raft.configuration!, now);
     if (moved !== undefined) core.setAddress(moved, now);
@@ -100,7 +102,7 @@ export class Reconciler {
     if (check.verdict === "pending") return;
     // Stop checking after the first result. Otherwise a node of another cluster that later gets a member's address would
     // make this node fail. A node without peers keeps checking, because no member can confirm its cluster.
-    this.#checksCluster = directory.known.peers().length === 0;
+    this.#mustCheckCluster = directory.known.peers().length === 0;
     if (check.verdict === "passed") return;
     const advice =
       "To join that cluster, start the node with an empty data directory. To keep it in its current cluster, omit --join";

@@ -25,7 +25,7 @@ export interface SingleMessageContext {
   ) => Promise<Reply>;
 }
 
-const senderFields = {
+const SENDER_FIELDS = {
   RequestVote: "candidateId",
   AppendEntries: "leaderId",
   TimeoutNow: "leaderId",
@@ -71,7 +71,7 @@ function readSender(
       'field "clusterId" is missing: send the cluster ID, or null if the sender has no cluster yet',
     );
   }
-  const id = fields.name(senderFields[type]);
+  const id = fields.name(SENDER_FIELDS[type]);
   if (id === introduction.id) throw badMessage(`the message's sender, ${id}, is this node itself`);
   return {
     version: fields.countOr("version", protocolVersion),

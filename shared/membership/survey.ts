@@ -3,6 +3,7 @@ import type { CoreRequests } from "../replica/core.ts";
 import type { NodeReporter } from "../replica/observe/node-reporter.ts";
 import type { ReplicaOptions } from "../replica/options.ts";
 import type { EventHandlers, Service, Services } from "../replica/services.ts";
+import { NEVER } from "../replica/services.ts";
 import type { Turns } from "../replica/turns.ts";
 import type { AutoJoin, Surveyor } from "./auto-join.ts";
 import type { Dialing } from "./discovery/dialing.ts";
@@ -26,7 +27,7 @@ interface SurveyParts {
  * has a cluster.
  */
 export class Survey implements Service {
-  dueAt: number = Number.POSITIVE_INFINITY;
+  dueAt: number = NEVER;
   /** The permission to bootstrap a cluster may have expired. The core must know that before it handles a vote. */
   readonly on: EventHandlers = { turnStart: (now) => this.#follow(now) };
   readonly #parts: SurveyParts;
@@ -50,7 +51,7 @@ export class Survey implements Service {
     const plan = directory.known.configuration === null ? this.#surveyor.poll(now) : null;
     if (plan !== directory.bootstrap.plan) dialing.askSoon();
     directory.setPlan(plan);
-    this.dueAt = plan === null ? Number.POSITIVE_INFINITY : this.#surveyor.pollAt;
+    this.dueAt = plan === null ? NEVER : this.#surveyor.pollAt;
     if (plan !== null) core.stayAwake(now);
     else if (directory.clusterId !== null) services.detach(this);
     reconciler.reconcile(now);

@@ -1,5 +1,6 @@
 import type { CoreRequests, RaftReader } from "../replica/core.ts";
 import type { EventHandlers, Service } from "../replica/services.ts";
+import { EVERY_TURN, NEVER } from "../replica/services.ts";
 import type { Turns } from "../replica/turns.ts";
 import type { Dialing } from "./discovery/dialing.ts";
 import type { PeerDirectory } from "./discovery/peer-directory.ts";
@@ -24,16 +25,16 @@ const MAX_PAUSE_MS = 1000;
  * Both also run at each of the core's deadlines, so a leader has looked for work whenever it asks its followers to quiesce.
  */
 export class Upkeep implements Service {
-  pollAt: number = Number.NEGATIVE_INFINITY;
+  pollAt: number = EVERY_TURN;
   /** The time of the next discovery request. */
-  dueAt: number = Number.POSITIVE_INFINITY;
+  dueAt: number = NEVER;
   readonly on: EventHandlers = {
     deadline: (now) => this.poll(now),
     leader: () => this.resume(),
     configuration: () => this.#pollAgain(),
     configurationCommitted: () => this.#pollAgain(),
     quiesced: () => {
-      this.dueAt = Number.POSITIVE_INFINITY;
+      this.dueAt = NEVER;
       this.resume();
     },
     LevelRequest: (request, now) => {
@@ -54,12 +55,12 @@ export class Upkeep implements Service {
     reconciler.reconcile(now);
     this.dueAt = dialing.dial(now);
     const isSettled = !raft.quiet && raft.leader !== null && dialing.isSettled && reconciler.isSettled(now);
-    this.pollAt = isSettled ? Math.min(now + MAX_PAUSE_MS, this.dueAt) : Number.NEGATIVE_INFINITY;
+    this.pollAt = isSettled ? Math.min(now + MAX_PAUSE_MS, this.dueAt) : EVERY_TURN;
   }
 
   /** Ends the pause. It schedules no turn. */
   resume(): void {
-    this.pollAt = Number.NEGATIVE_INFINITY;
+    this.pollAt = EVERY_TURN;
   }
 
   /** The directory learns of a configuration after the turn's `poll`, and may then have addresses to contact at once. */

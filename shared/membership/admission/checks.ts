@@ -15,8 +15,9 @@ import type { IncarnationFacts, PeerHistory } from "../identity/rollback-detecto
 /**
  * Decides whether to accept a peer's RPC (docs/internals/bootstrap.md#admission). All functions here are pure.
  *
- * An RPC goes through five steps, and the first step that returns a verdict decides. `PeerAdmission.admitRpc` runs the steps
- * (discovery/peer-admission.ts). Between them it records what the sender reports, which may change the later steps' input.
+ * Unless `checkSurvey` answers it, an RPC goes through five steps, and the first step that returns a verdict decides.
+ * `PeerAdmission.admitRpc` runs the steps (discovery/peer-admission.ts). Between them it records what the sender reports,
+ * which may change the later steps' input.
  */
 
 /** What this node knows of itself and its cluster when it checks one peer. */
@@ -65,6 +66,8 @@ type IntroduceReason =
   | { readonly reason: "meant-for-another" | "own-rpc" | "id-still-taken" | "sender-not-accepted" }
   | { readonly reason: "asks-for-clone" | "new-incarnation" | "no-messages" };
 
+// ---- Before the steps: surveys ----
+
 /**
  * Handles an RPC in which an auto-joining node only asks which cluster this node is in. A node in a cluster replies with its
  * cluster id, and records nothing about the sender. Returns null if the RPC must go through the normal admission checks
@@ -73,9 +76,8 @@ type IntroduceReason =
 export function checkSurvey(rpc: ExchangeRequest, self: AdmissionFacts): RpcVerdict | null {
   if (self.clusterId === null || self.removedStoreIds.has(rpc.storeId)) return null;
   const member = self.configuration && findNode(self.configuration, rpc.id);
-  return (member ?? rpc).storeId === rpc.storeId
-    ? { type: "introduce", reason: "sender-not-accepted" }
-    : null;
+  if (member && member.storeId !== rpc.storeId) return null;
+  return { type: "introduce", reason: "sender-not-accepted" };
 }
 
 // ---- Step 1: identity ----
@@ -116,16 +118,20 @@ export function checkIdentity(
 function checkOwnStore(rpc: ExchangeRequest, self: AdmissionFacts): PeerRefusal | null {
   const { id, toStoreId } = rpc;
   if (toStoreId === undefined || toStoreId === self.storeId) return null;
-  // A joining node skips this check: it may run at another member's old address, and its log may not have that member yet.
-  if (self.isJoiner) return null;
-  const { isCommittedMember, configuration } = self;
-  // An RPC from another cluster is usually meant for an earlier owner of this address, and does not indicate a wipe. Let it
-  // pass here; `checkIdentity` rejects it. But report a wipe if this node's cluster still has an unclaimed voter slot,
-  // because wiped members of the sender's cluster may have bootstrapped it.
-  if (isCommittedMember && !hasOpenSlot(configuration) && checkSameCluster(rpc, self, null) !== null)
-    return null;
-  const others = isCommittedMember ? [...nodesOf(configuration!), ...(configuration!.removed ?? [])] : [];
-  return others.some(({ storeId }) => storeId === toStoreId) ? null : refusals.wipedRefusal(self.id, id);
+  return mayBeForEarlierOwner(rpc, self) ? null : refusals.wipedRefusal(self.id, id);
+}
+
+/** Whether an RPC for another data directory may be meant for a node that had this address before. */
+function mayBeForEarlierOwner(rpc: ExchangeRequest, self: AdmissionFacts): boolean {
+  // A joining node may run at another member's old address, and its log may not have that member yet.
+  if (self.isJoiner) return true;
+  if (!self.isCommittedMember) return false;
+  const configuration = self.configuration!;
+  // Another cluster may have used this address; `checkIdentity` rejects its RPCs. But while this node's cluster has an
+  // unclaimed voter slot, wiped members of the sender's cluster may have bootstrapped it.
+  if (!hasOpenSlot(configuration) && checkSameCluster(rpc, self, null) !== null) return true;
+  const everMembers = [...nodesOf(configuration), ...(configuration.removed ?? [])];
+  return everMembers.some(({ storeId }) => storeId === rpc.toStoreId);
 }
 
 /**
@@ -133,7 +139,8 @@ function checkOwnStore(rpc: ExchangeRequest, self: AdmissionFacts): PeerRefusal 
  * a new cluster, so the cluster would have a voter slot that no node can fill.
  */
 function checkOwnPeerList(self: AdmissionFacts, address: string | null): PeerRefusal | null {
-  const isWrong = address === null && self.clusterId === null && self.listsOneNodeTwice;
+  const isRequest = address === null;
+  const isWrong = isRequest && self.clusterId === null && self.listsOneNodeTwice;
   return isWrong ? refusals.wrongListRefusal(self.id) : null;
 }
 
@@ -194,7 +201,9 @@ function checkSameSize(peer: Introduction, self: AdmissionFacts, address: string
   if (peer.size === undefined || self.size === undefined || peer.size === self.size) return null;
   // The expected cluster size matters only for a peer that may still claim a voter slot.
   const needsNoSlot = peer.joins !== undefined || isInConfiguration(peer, self.configuration);
-  if ((self.clusterId !== null && needsNoSlot) || checkSlot(peer, self, address) !== null) return null;
+  if (self.clusterId !== null && needsNoSlot) return null;
+  // A missing voter slot is the more useful reason, and a later check reports it.
+  if (checkSlot(peer, self, address) !== null) return null;
   return refusals.sizeRefusal(peer, address, self.size);
 }
 
@@ -238,7 +247,7 @@ export function checkMembership(
   // learn that a cluster exists, or it may bootstrap a second one.
   const refusal = checkSlot(rpc, self, null);
   if (refusal !== null) return { type: "introduce", reason: "no-slot", refusal };
-  if ((rpc.toStoreId ?? self.storeId) !== self.storeId)
+  if (rpc.toStoreId !== undefined && rpc.toStoreId !== self.storeId)
     return { type: "introduce", reason: "meant-for-another" };
   if (rpc.id === self.id) return { type: "introduce", reason: "own-rpc" };
   return asksToReuseId(rpc, self.configuration) ? { type: "introduce", reason: "id-still-taken" } : null;
@@ -262,6 +271,7 @@ export function checkSlot(
 
 // ---- Step 4: sender ----
 
+/** Drops the messages of a sender that is not known to be in this node's cluster. */
 export function checkSender(rpc: ExchangeRequest, self: AdmissionFacts): RpcVerdict | null {
   if (acceptsMessagesOf(rpc, self)) return null;
   // Make an exception for a known member that only requests a snapshot. A new member learns the cluster id from its first
@@ -284,8 +294,8 @@ export function acceptsMessagesOf(peer: Introduction, self: AdmissionFacts): boo
 // ---- Step 5: incarnation ----
 
 /**
- * Keeps out messages from a clone, a second process that runs from a copy of a member's data. Messages are delivered only if
- * the sender's incarnation (one start of a node) is the one that last responded at the member's address.
+ * Keeps out messages from a clone, a second process that runs from a copy of a member's data. A known member's messages are
+ * held unless its incarnation (one start of a node) is the one that last responded at the member's address.
  */
 export function checkIncarnation(
   rpc: ExchangeRequest,
@@ -295,6 +305,7 @@ export function checkIncarnation(
   const { asksForClone, isKnown } = incarnation;
   if (asksForClone) return { type: "introduce", reason: "asks-for-clone" };
   if (rpc.messages.length === 0) {
+    // A confirmation request (`asksFor`) does not count as new, so that it causes no request in return.
     const isNew = !isKnown && rpc.asksFor === undefined;
     return { type: "introduce", reason: isNew ? "new-incarnation" : "no-messages" };
   }

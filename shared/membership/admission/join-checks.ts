@@ -22,6 +22,7 @@ export function joinRefusal(
   const replaces = joins?.replaces;
   const wasRemoved = generationOf(configuration, id) > 0;
   const isTaken = findNode(configuration, id) !== undefined;
+  // Only auto-join names a cluster. It may reuse a removed member's id, but never replaces a current member.
   const cluster = joins?.cluster;
   if (cluster !== undefined && cluster !== configuration.clusterId)
     return no("it expects a different cluster");
@@ -29,7 +30,8 @@ export function joinRefusal(
     return no(
       `a member already has its ID. If that member's data is lost, run: raft-lite members remove ${id}`,
     );
-  if ((replaces === id || cluster !== undefined) && (wasRemoved || isTaken)) return null;
+  const mayReuseId = replaces === id || cluster !== undefined;
+  if (mayReuseId && (wasRemoved || isTaken)) return null;
   if (wasRemoved) {
     const advice = `give the new one a name of its own. ${keepIdAdvice(id)}`;
     return no(`a node named ${id} was removed from this cluster; ${advice}`);

@@ -12,6 +12,7 @@ import { dialAddress, hasMovedBetween, isUnchanged, possibleMoves, sourceOf } fr
  *   stored address   the one in this node's log. A `reported` address is the one in a peer's log
  *   announcement     the address or port that the member names in an RPC, with the RPC's source IP address
  *   contact          the stored address and the announcement when the member last responded at its usual address
+ *   direct contact   a contact at the very address that the member announces, so without a proxy in between
  *   sighting         an address to which a peer has seen the member move
  *
  * Invariants:
@@ -113,7 +114,7 @@ export class AddressClues {
     return this.#members.has(id);
   }
 
-  /** Records that a member has responded. Returns whether the response only repeats the last contact. */
+  /** Returns whether a response only repeats the last contact. Starts tracking a new member, but records nothing else. */
   recordResponse(address: string, { id, run, address: text }: Introduction): boolean {
     const { current, contactRun } = this.#members.get(id) ?? this.#track(id);
     return current?.address === address && current.text === text && contactRun === run;
@@ -144,18 +145,23 @@ export class AddressClues {
     const { id, storeId, run } = other;
     const contact = this.#contactOf(id);
     const stored = this.#known.storedAddressOf(id);
-    // Until this incarnation sends an RPC, the last known source address stands in.
+    // Prefer this incarnation's source address. Until it sends an RPC, that of the member's last RPC or contact stands in.
     const from = this.#sources.get(run) ?? latest?.from ?? contact?.from;
-    const isDirect =
-      (contact?.address === address && contact.isDirect) ||
-      (latest !== null && dialAddress(latest, address, this.#tlsOnly) === address);
+    const wasDirect = contact?.address === address && contact.isDirect;
+    const isDirect = wasDirect || (latest !== null && this.#leadsTo(latest, address));
     return { storeId, address, stored, text, from: from && plainIp(from), isDirect, run };
   }
 
+  #leadsTo(announcement: Announcement, address: string): boolean {
+    return dialAddress(announcement, address, this.#tlsOnly) === address;
+  }
+
+  /** Completes a contact and returns it. Saves it if it differs from the last one. */
   #setContact(id: NodeId, seen: PeerContact): PeerContact {
-    const isDirect = seen.isDirect || dialAddress(seen, seen.address, this.#tlsOnly) === seen.address;
+    const isDirect = seen.isDirect || this.#leadsTo(seen, seen.address);
     const before = this.#contactOf(id);
     const hasMoved = (before && hasMovedBetween(before, seen)) || before?.hasMoved;
+    // The incarnation is needed only behind a proxy, which may hide the member's source address (move-evidence.ts).
     const contact = { ...seen, isDirect, run: isDirect ? undefined : seen.run, hasMoved };
     if (JSON.stringify(contact) === JSON.stringify(this.#contacts.get(id))) return contact;
     this.#contacts.set(id, contact);
@@ -183,6 +189,7 @@ export class AddressClues {
     });
   }
 
+  /** Whether the member has moved between two contacts, or has announced another address since the last one. */
   #hasMoved(id: NodeId): boolean {
     const contact = this.#contactOf(id);
     return (contact?.hasMoved ?? contact?.changed) !== undefined;
@@ -226,6 +233,7 @@ export class AddressClues {
     return member;
   }
 
+  /** Returns the last contact, unless it was with an earlier member of this id. */
   #contactOf(id: NodeId): PeerContact | undefined {
     const contact = this.#contacts.get(id);
     return contact?.storeId === this.#known.storeIdOf(id) ? contact : undefined;
@@ -248,6 +256,7 @@ export class AddressClues {
     return this.#contactOf(id)?.address === address && this.#movesFrom(id, address, []).length === 0;
   }
 
+  /** The address that the member announced in its last RPC, or else at the last contact. */
   announcedBy(id: NodeId): string | null {
     const announcement = this.#members.get(id)?.latest ?? this.#contactOf(id);
     return announcement ? dialAddress(announcement, this.#known.usualAddressOf(id), this.#tlsOnly) : null;

@@ -15,8 +15,9 @@ export function announcedAddress({ text, from }: Announcement, usual: string | n
     const url = baseUrlOf(text);
     return isSecure && !url?.startsWith("https:") ? null : url;
   }
-  const isDirect = usual === null || (!isSecure && new URL(usual).pathname === "/");
-  if (from === undefined || !isDirect) return null;
+  // TLS or a path in the usual address indicates a proxy, which a bare port would bypass.
+  const isProxied = usual !== null && (isSecure || new URL(usual).pathname !== "/");
+  if (from === undefined || isProxied) return null;
   const ip = plainIp(from);
   return baseUrlOf(`http://${ip.includes(":") ? `[${ip}]` : ip}${text}`);
 }

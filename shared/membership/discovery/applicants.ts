@@ -138,6 +138,7 @@ export class Applicants {
       if (joins?.replaces === id) applicant.refusal = removalRefusal(id, core.removeMember(id, now));
       return;
     }
+    // Correct the stored addresses first, one change at a time, because the new node will depend on them.
     const correction = corrections.find(
       (one) => (findNode(configuration, one.id) ?? one).address !== one.address,
     );

@@ -54,11 +54,11 @@ export class Bootstrap {
     const slots = others.map(
       (listed): Slot => this.#candidateAt(listed) ?? { id: null, address: listed.address },
     );
-    if (
-      start?.type === "auto-join" &&
-      (this.plan?.action !== "found" || slots.some((slot) => slot.id === null))
-    )
-      return null;
+    if (start?.type === "auto-join") {
+      // Auto-join bootstraps only on its surveyor's decision, and only with every listed node.
+      const isComplete = slots.every((slot) => slot.id !== null);
+      if (this.plan?.action !== "found" || !isComplete) return null;
+    }
     const clusterVersion = !this.#options.keepsFirstClusterVersion?.() && {
       level: AUTOMATIC_CLUSTER_VERSION,
     };

@@ -64,6 +64,7 @@ export class KnownPeers {
     const nodes = configuration === null ? [] : nodesOf(configuration);
     this.inLog = new Map(nodes.map((member) => [member.id, member]));
     if (configuration === null) return;
+    // Forget what is known about an earlier member whose id has passed to another data directory.
     for (const member of nodes) {
       const { id, storeId } = member;
       const generation = generationOf(configuration, id);

@@ -126,14 +126,14 @@ export class OutdatedAddresses {
     return this.#inDoubt.attempts <= MAX_ATTEMPTS_IN_DOUBT && this.#checks.some(isInDoubt);
   }
 
-  /** Returns the next member whose stored address must be updated, with its new address. */
+  /** Starts the probes that are due. Returns the next member whose stored address must be updated, with its new address. */
   next(configuration: Configuration, now: number): MemberAddress | undefined {
     if (now >= this.#checkAt) {
       this.#checkAt = now + CHECK_EVERY_MS;
       const { configurationIndex } = this.#parts.raft;
       if (configurationIndex !== this.#inDoubt.configurationIndex)
         this.#inDoubt = { configurationIndex, attempts: 0 };
-      this.#checks = nodesOf(configuration).flatMap((member) => this.#check(member) ?? []);
+      this.#checks = nodesOf(configuration).flatMap((member) => this.#startOrContinueCheck(member) ?? []);
     }
     const storedFor = (id: NodeId) => findNode(configuration, id)?.address;
     const found =
@@ -146,18 +146,18 @@ export class OutdatedAddresses {
     return found && { id: found.id, address: found.address };
   }
 
-  #check({ id, storeId, address: stored }: Member): AddressCheck | null {
+  #startOrContinueCheck({ id, storeId, address: stored }: Member): AddressCheck | null {
     const address = this.#reachedAsAnnounced(id);
     if (address === null || !mayReplace(this.#parts.directory.known.asDialled(stored), address)) return null;
     const known = this.#checks.find(
       (one) => one.id === id && one.stored === stored && one.address === address,
     );
     const check: AddressCheck = known ?? { id, stored, address, state: "open", failures: null };
-    if (check.state === "open") this.#try(check, storeId).catch((error) => this.#parts.turns.fail(error));
+    if (check.state === "open") this.#probe(check, storeId).catch((error) => this.#parts.turns.fail(error));
     return check;
   }
 
-  async #try(check: AddressCheck, storeId: string): Promise<void> {
+  async #probe(check: AddressCheck, storeId: string): Promise<void> {
     check.state = "probing";
     if (isInDoubt(check)) this.#inDoubt.attempts++;
     const { directory, rpc } = this.#parts;
@@ -187,6 +187,7 @@ function isInDoubt({ failures }: AddressCheck): boolean {
   return failures === null || (failures > 0 && failures < FAILURES_TO_REPLACE);
 }
 
+/** A loopback address never replaces one that other machines can reach. */
 function mayReplace(stored: string, address: string): boolean {
   return stored !== address && (isLocal(stored) || !isLocal(address));
 }

@@ -70,10 +70,13 @@ export class MovedPeers {
     if (reached || !this.#clues.has(id)) return;
     this.#clues.recordFailure(id);
     const location = this.#locationOf(id);
-    if (location.state === "missing" || ++location.failures < MIN_FAILURES) return;
+    if (location.state === "missing") return;
+    location.failures++;
+    if (location.failures < MIN_FAILURES) return;
     const failed = this.addressOf(id);
     const moves = this.#clues.movesOf(id);
     if (location.state === "moved" && moves.every((address) => address === failed)) return;
+    // `probes` selects the next move to try, so skip the one that has just failed.
     this.#setLocation(id, { state: "missing", probes: moves[0] === failed ? 1 : 0 });
   }
 

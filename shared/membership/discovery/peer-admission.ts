@@ -66,8 +66,8 @@ export class PeerAdmission {
     const self = this.#directory.admissionFacts(rpc);
     const surveyed = rpc.surveys && checkSurvey(rpc, self);
     if (surveyed) return surveyed;
-    const unfit = checkRequester(rpc, self);
-    if (unfit !== null) return this.#act(rpc, { type: "refuse", refusal: unfit });
+    const identityRefusal = checkRequester(rpc, self);
+    if (identityRefusal !== null) return this.#act(rpc, { type: "refuse", refusal: identityRefusal });
     const history = this.#detector.compare(rpc);
     const refusal = checkHistory(rpc, history);
     if (refusal !== null) {

@@ -28,9 +28,9 @@ interface OwnVersions {
 
 /**
  * Tracks what each member last reported to support: the cluster version (raft/cluster-version.ts) and the state machine
- * version. The log holds the values in force. The cluster version rises once all members are known to support a higher one. The
- * cluster's version rises only when a command also needs it, so that a program can be rolled back until a new command is
- * used.
+ * version. The log holds the values in force. The cluster version rises to `AUTOMATIC_CLUSTER_VERSION` once all members are
+ * known to support it. Higher cluster versions and the state machine version rise only when a command also needs them, so
+ * that a program can be rolled back until a new command is used.
  */
 export class MemberVersions {
   readonly #self: OwnVersions;
@@ -87,7 +87,7 @@ export class MemberVersions {
     if (this.#self.keepsFirstClusterVersion?.()) return [];
     // A store must not raise an object's data to its own cluster version.
     if (!knowsClusterVersion(this.#ownClusterVersion, inForce)) return [];
-    return [AUTOMATIC_CLUSTER_VERSION, ...this.#requested("level", now)]
+    return [AUTOMATIC_CLUSTER_VERSION, ...this.#unexpiredRequests("level", now)]
       .filter((clusterVersion) => clusterVersion > inForce)
       .sort((a, b) => b - a)
       .map((clusterVersion) => ({
@@ -147,7 +147,7 @@ export class MemberVersions {
    */
   nextStateMachineVersions(now: number): { readonly version: number; readonly knownBy: readonly NodeId[] }[] {
     if (this.#ownVersion <= this.#versionInForce || this.inForce === FIRST_CLUSTER_VERSION) return [];
-    return this.#requested("stateMachineVersion", now)
+    return this.#unexpiredRequests("stateMachineVersion", now)
       .filter((version) => version > this.#versionInForce && version <= this.#ownVersion)
       .sort((a, b) => b - a)
       .map((version) => ({ version, knownBy: this.#membersWhere((id) => this.#versionOf(id) >= version) }));
@@ -180,7 +180,7 @@ export class MemberVersions {
     return this.inForce >= AUTOMATIC_CLUSTER_VERSION && !isRequested;
   }
 
-  #requested(what: keyof Requirement, now: number): number[] {
+  #unexpiredRequests(what: keyof Requirement, now: number): number[] {
     const requests = this.#requests[what];
     for (const [value, until] of requests) if (until <= now) requests.delete(value);
     return [...requests.keys()];

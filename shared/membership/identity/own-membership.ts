@@ -70,7 +70,9 @@ export class OwnMembership {
   /** The join request that this node's RPCs carry now, if any. */
   get joinRequest(): JoinOptions | undefined {
     if (this.joins === undefined) return undefined;
-    return this.clusterId === null || this.mustAskAgain || this.isReusingId ? this.joins : undefined;
+    // A node that reuses an id keeps asking after it knows the cluster: only the request makes peers tolerate its store id.
+    const isAsking = this.clusterId === null || this.mustAskAgain || this.isReusingId;
+    return isAsking ? this.joins : undefined;
   }
 
   /**
@@ -79,7 +81,10 @@ export class OwnMembership {
    */
   get isReusingId(): boolean {
     const { joins } = this;
-    return (joins?.replaces === this.#options.id || joins?.cluster !== undefined) && this.generation === null;
+    // Only auto-join names a cluster. It cannot know whether the id was used before.
+    const mayReuseId = joins?.replaces === this.#options.id || joins?.cluster !== undefined;
+    const isAdded = this.generation !== null;
+    return mayReuseId && !isAdded;
   }
 
   /** This node was started to join a cluster that existed already, or has reused an id. */

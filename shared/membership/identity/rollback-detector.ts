@@ -337,7 +337,7 @@ export class RollbackDetector {
     const { stores } = this.#records;
     const known = stores.get(storeId);
     const isNew = run !== undefined && run !== known?.run;
-    if (isNew && announced.known?.find((one) => one.storeId === storeId)?.run === known?.run) {
+    if (isNew && runIn(announced, storeId) === known?.run) {
       // Quarantines are stored by node id. A new data directory must not inherit that of an earlier member with its id.
       if (known === undefined) this.recordQuarantine(peer.id, false);
       else this.#earlierRuns.set(storeId, known.run);
@@ -419,6 +419,10 @@ export class RollbackDetector {
     Object.assign(this.#unsaved, { urgent: false, contacts: false, position: false });
     this.#records.save();
   }
+}
+
+function runIn({ known }: Histories, storeId: string): string | undefined {
+  return known?.find((one) => one.storeId === storeId)?.run;
 }
 
 function removedError(id: NodeId): RaftLiteError {

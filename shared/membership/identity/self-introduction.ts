@@ -7,7 +7,7 @@ import { RELEASE } from "../../release.ts";
  * A node learns its own address from the address at which peers contact it. It remembers that address for at most this many
  * senders that it has not identified yet. No peer list is longer.
  */
-const maxUnknownSenders = 32;
+const MAX_UNKNOWN_SENDERS = 32;
 
 export interface SelfOptions {
   readonly id: NodeId;
@@ -136,9 +136,10 @@ export class SelfIntroduction {
   recordDialled(peer: NodeId, address: string, isKnown: () => boolean): void {
     if (this.#learnedAddress !== null || !URL.canParse(address)) return;
     if (isKnown()) this.#learnedAddress = address;
-    else if (this.#dialledBy.size < maxUnknownSenders) this.#dialledBy.set(peer, address);
+    else if (this.#dialledBy.size < MAX_UNKNOWN_SENDERS) this.#dialledBy.set(peer, address);
   }
 
+  /** Adopts the address at which `peer` dialled this node, now that `peer` is identified. */
   recordFound(peer: NodeId): void {
     this.#learnedAddress ??= this.#dialledBy.get(peer) ?? null;
   }
