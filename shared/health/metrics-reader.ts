@@ -44,7 +44,7 @@ export class MetricsReader {
     this.#parts = parts;
   }
 
-  /** The caller supplies `isHealthy`, because `health` reads the log, which a snapshot may have replaced. */
+  /** `isHealthy` comes from `RaftNode.health`, which also covers a node that has stopped or is restarting from a snapshot. */
   read(isHealthy: boolean): readonly Metric[] {
     const { applier, directory, durable, groupCommit, log, policy, reads, reporter, slowDisk, writes } =
       this.#parts;
@@ -94,7 +94,9 @@ export class MetricsReader {
     const space = spaceOf(parts);
     if (space === null) return [];
     const status = diskStatusOf(space, parts);
-    const { used, quota, full, writesRefused = full && parts.durable.view.role === "Leader" } = status;
+    const { used, quota, full } = status;
+    // Only an active leader's status has `writesRefused`. A quiesced leader goes by its own disk.
+    const writesRefused = status.writesRefused ?? (full && parts.durable.view.role === "Leader");
     return [
       gauge("disk_used_bytes", "Size of this node's data, excluding free pages.", used),
       gauge("disk_quota_bytes", "Disk quota; new values are rejected above 90% of it.", quota),

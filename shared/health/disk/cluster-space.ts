@@ -34,6 +34,7 @@ export class ClusterSpace {
     const isVoterFull =
       known.reports.isAnyFull && known.memberIds().some((id) => known.reports.get(id)?.diskFull);
     if (!(isVoterFull || diskQuota.isFull) || raft.configuration === null) return true;
+    // The quorum's value is 1 exactly if a majority has space.
     return quorumValue(withoutOpenSlots(raft.configuration), (id) => (this.#hasSpace(id) ? 1 : 0), 0) > 0;
   };
 

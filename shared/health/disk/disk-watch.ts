@@ -1,6 +1,7 @@
 import type { RollbackDetector } from "../../membership/identity/rollback-detector.ts";
 import type { NodeReporter } from "../../replica/observe/node-reporter.ts";
 import type { EventHandlers, Service } from "../../replica/services.ts";
+import { NEVER } from "../../replica/services.ts";
 import type { CallExpiryParts } from "./call-expiry.ts";
 import { CallExpiry } from "./call-expiry.ts";
 
@@ -24,7 +25,7 @@ export class DiskWatch implements Service {
   readonly #parts: DiskWatchParts;
   readonly #callExpiry: CallExpiry;
   #wasFull = false;
-  #transferAt = Number.POSITIVE_INFINITY;
+  #transferAt = NEVER;
 
   constructor(parts: DiskWatchParts) {
     this.#parts = parts;
@@ -49,7 +50,7 @@ export class DiskWatch implements Service {
     if (space === null) return;
     this.#wasFull = isFull;
     reporter.report({ type: "disk", isFull, used: space.used, quota: space.quota, free: space.free });
-    this.#transferAt = isFull ? now + FIRST_TRANSFER_MS : Number.POSITIVE_INFINITY;
+    this.#transferAt = isFull ? now + FIRST_TRANSFER_MS : NEVER;
   }
 
   #transfer(now: number): void {

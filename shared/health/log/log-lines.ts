@@ -24,7 +24,7 @@ export interface LogLinesOptions {
   readonly write: (line: string) => void;
 }
 
-/** A node without a majority names its unreachable peers this often. */
+/** An unreachable peer gets no line of its own for this long after a line about the missing majority has named it. */
 const REPEAT_WITHIN_MS = 10_000;
 
 const STEPS = {

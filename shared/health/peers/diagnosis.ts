@@ -163,6 +163,7 @@ export function commitProblem(evidence: Evidence): string | null {
   const { waiting } = leadership;
   const isStuck =
     waiting?.commitIndex === view.commitIndex && now - waiting.since >= STUCK_AFTER * maxTimeoutMs;
+  // A follower is late if it lacks the first stuck entry, or else an entry that was committed an election timeout ago.
   const needed = isStuck ? view.commitIndex + 1 : pastCommit;
   const voters = withoutOpenSlots(view.configuration);
   const isSilent = ({ contactMs }: Follower) => contactMs === null || contactMs > maxTimeoutMs;
@@ -198,6 +199,7 @@ export function blockedEntries({ links, now, timeoutMs, view }: Evidence): Leade
       streak?.matchIndex === matchIndex && hasLasted(streak, limitMs) && hasFailedWithin(streak, limitMs, now)
     );
   });
+  // The 1 is the leader itself.
   const mayCommit = 1 + alive.length - blocked.length >= quorum;
   if (mayCommit || alive.filter((one) => hasResponded(one, timeoutMs)).length < quorum) return null;
   const ids = blocked.map(({ id }) => id).join(", ");

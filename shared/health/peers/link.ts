@@ -36,7 +36,9 @@ export function hasFailedWithin({ lastAt }: Streak, ms: number, now: number): bo
 export class Probes {
   /** When the leader was last reached or probed. */
   triedAt: number;
+  /** Any RPC to the leader has failed, whether a probe or not. */
   hasFailedRpc = false;
+  /** The number of failed probes. */
   failed = 0;
   /** The failed probes, except those that may only have waited for the leader to accept a connection. */
   reportable = 0;

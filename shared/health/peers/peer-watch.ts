@@ -9,6 +9,7 @@ import { hasOnlyDurableObjects } from "../../replica/hibernation.ts";
 import type { CatchUp } from "../../replica/log/catch-up.ts";
 import type { NodeMessage } from "../../replica/messages.ts";
 import type { EventHandlers, Service } from "../../replica/services.ts";
+import { EVERY_TURN, NEVER } from "../../replica/services.ts";
 import type { RpcFailed, Turns } from "../../replica/turns.ts";
 import { awaitedText } from "../log/log-text.ts";
 import type { Evidence, LeaderFault, Leadership } from "./diagnosis.ts";
@@ -43,7 +44,7 @@ export class PeerWatch implements RpcObserver, Service {
     quiesced: (now) => this.#quiesce(now),
     rpcFailed: (failure, now) => this.#recordEntryFailure(failure, now),
   };
-  pollAt: number = Number.NEGATIVE_INFINITY;
+  pollAt: number = EVERY_TURN;
   readonly #parts: PeerWatchParts;
   readonly #probes: LeaderProbes;
   readonly #majorityLog: MajorityLog;
@@ -58,6 +59,7 @@ export class PeerWatch implements RpcObserver, Service {
 
   /** Whether the next RPC must check that writes commit. Each poll asks for one check, and a problem for the next. */
   #isCommitCheckDue = false;
+  /** The earliest time of the next transfer of leadership. */
   #transferAt = Number.NEGATIVE_INFINITY;
   readonly #warnedIn: Record<LeaderFault["cause"], Term> = { entries: 0, calls: 0 };
 
@@ -150,7 +152,7 @@ export class PeerWatch implements RpcObserver, Service {
     this.#follow(leads ? null : raft.leader, now);
     this.#majorityLog.poll(now);
     const link = this.#followed;
-    const probeAt = link?.probes ? this.#probes.poll(link, link.probes, now) : Number.POSITIVE_INFINITY;
+    const probeAt = link?.probes ? this.#probes.poll(link, link.probes, now) : NEVER;
     this.pollAt = raft.leader === null ? now : Math.min(now + options.timings.heartbeatMs, probeAt);
   }
 
