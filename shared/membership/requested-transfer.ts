@@ -18,7 +18,7 @@ type TransferOutcome =
   | { readonly type: "postponed" }
   | { readonly type: "refused"; readonly reason: TransferRefusal };
 
-/** A transfer holds writes back for up to one election timeout. If it fails, they get the rest of this many timeouts. */
+/** Attempts are this many election timeouts apart, because each holds writes back for up to one. */
 const TIMEOUTS_PER_ATTEMPT = 3;
 
 /** The leader's part of a leadership transfer that an operator has requested. */

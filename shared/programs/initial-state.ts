@@ -26,7 +26,7 @@ export function initialStateMaker<State>(
     const copier = new ConstantCopier(constants, root);
     const state = copier.unshare(root) as State;
     if (copier.keptFrozen) onFrozen();
-    if (recode !== undefined && (copier.shared !== null || copier.mayHideConstants)) {
+    if (recode !== undefined && (copier.sharedConstant !== null || copier.mayHideConstants)) {
       try {
         return recode(state);
       } catch {
@@ -35,7 +35,7 @@ export function initialStateMaker<State>(
       }
     }
     if (copier.sharedInstance !== null) throw sharedInstanceError(copier.sharedInstance);
-    if (copier.shared !== null && !hasWarned) {
+    if (copier.sharedConstant !== null && !hasWarned) {
       hasWarned = true;
       warn(
         "initial returns a constant that cannot be copied. " +
@@ -60,7 +60,7 @@ function holdsCode(value: object): boolean {
   return [...objectsIn(value)].some(
     (object) =>
       object instanceof RegExp ||
-      blankCopy(object) === null ||
+      isClassInstance(object) ||
       fieldsOf(object).some(([, field]) => !("value" in field)) ||
       partsOf(object).some((part) => typeof part === "function" || typeof part === "symbol"),
   );
@@ -68,12 +68,16 @@ function holdsCode(value: object): boolean {
 
 /** Whether `object` is a class instance that a handler could change, directly or in one of its parts. */
 function isChangeableInstance(object: object): boolean {
-  return blankCopy(object) === null && ![...objectsIn(object)].every(Object.isFrozen);
+  return isClassInstance(object) && ![...objectsIn(object)].every(Object.isFrozen);
 }
 
 /** Whether `object` is a frozen class instance. Such an instance cannot be changed, so sharing it needs no warning. */
 function isFrozenInstance(object: object): boolean {
-  return Object.isFrozen(object) && blankCopy(object) === null;
+  return Object.isFrozen(object) && isClassInstance(object);
+}
+
+function isClassInstance(object: object): boolean {
+  return blankCopy(object) === null;
 }
 
 function partsOf(object: object): unknown[] {
@@ -90,7 +94,7 @@ function objectsIn(state: unknown): ReadonlySet<object> {
 
 class ConstantCopier {
   /** A constant that was not copied, and needs a warning. */
-  shared: object | null = null;
+  sharedConstant: object | null = null;
   /** A class instance among the constants that a handler could change. */
   sharedInstance: object | null = null;
   /** True if a frozen constant was not copied. */
@@ -122,13 +126,14 @@ class ConstantCopier {
     // is copied anyway, because commands must be able to change the state.
     const keepsIdentity =
       isConstant && (blank === null || (isFrozen && value !== this.#root && holdsCode(value)));
-    const own = (!keepsIdentity && (isConstant || isFrozen) && blank) || value;
+    const isCopied = blank !== null && !keepsIdentity && (isConstant || isFrozen);
+    const own = isCopied ? blank : value;
     this.#done.set(value, own);
     if (keepsIdentity && isFrozen) this.keptFrozen = true;
     if (!keepsIdentity) this.#fill(own, value);
     else {
       const parts = [...objectsIn(value)];
-      if (!parts.every(isFrozenInstance)) this.shared ??= value;
+      if (!parts.every(isFrozenInstance)) this.sharedConstant ??= value;
       this.sharedInstance ??= parts.find(isChangeableInstance) ?? null;
     }
     return own;
@@ -143,7 +148,7 @@ class ConstantCopier {
       // If redefining the field fails, set only its value, which a sealed object still allows. If that fails too, as in a
       // frozen class instance, the field keeps its shared constant, which is recorded for the warning.
       if (!Reflect.defineProperty(own, name, copy) && !Reflect.defineProperty(own, name, { value }))
-        this.shared ??= [...objectsIn(field.value)].find((part) => this.#constants.has(part)) ?? null;
+        this.sharedConstant ??= [...objectsIn(field.value)].find((part) => this.#constants.has(part)) ?? null;
     }
     if (original instanceof Map && own instanceof Map) {
       const pairs = Array.from(original, ([key, value]) => [this.unshare(key), this.unshare(value)]);

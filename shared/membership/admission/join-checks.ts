@@ -24,13 +24,13 @@ export function joinRefusal(
   const isTaken = findNode(configuration, id) !== undefined;
   // Only auto-join names a cluster. It may reuse a removed member's id, but never replaces a current member.
   const cluster = joins?.cluster;
-  if (cluster !== undefined && cluster !== configuration.clusterId)
-    return no("it expects a different cluster");
-  if (cluster !== undefined && isTaken)
+  const isAutoJoin = cluster !== undefined;
+  if (isAutoJoin && cluster !== configuration.clusterId) return no("it expects a different cluster");
+  if (isAutoJoin && isTaken)
     return no(
       `a member already has its ID. If that member's data is lost, run: raft-lite members remove ${id}`,
     );
-  const mayReuseId = replaces === id || cluster !== undefined;
+  const mayReuseId = replaces === id || isAutoJoin;
   if (mayReuseId && (wasRemoved || isTaken)) return null;
   if (wasRemoved) {
     const advice = `give the new one a name of its own. ${keepIdAdvice(id)}`;

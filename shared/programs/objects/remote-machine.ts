@@ -31,6 +31,7 @@ export class RemoteMachine<State> extends ObjectMachine<State> {
     super.restore(parts);
   }
 
+  /** Listeners read the state only later, so they may be called before it changes. */
   #notify(): void {
     for (const listener of this[REMOTE].listeners) listener();
   }

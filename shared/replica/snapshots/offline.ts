@@ -22,11 +22,11 @@ export function* openingApplier(
   };
   const applier = new Applier(storage, stateMachine, log, new LogTail(log), {
     fail,
-    // As in a running node, the log then keeps the state.
+    // If the state cannot be stored, the log is not compacted, so nothing is lost.
     cannotStore: () => undefined,
     cannotCopy: fail,
   });
-  yield* applier.opening(true);
+  yield* applier.opening({ isOffline: true });
   checkProgram(applier);
   return applier;
 }

@@ -145,7 +145,7 @@ export class Applier {
   }
 
   /** Opens the state machine, step by step. All steps must be done before anything else is called. `isOffline`: see `openStateMachine`. */
-  *opening(isOffline = false): Generator<void, void> {
+  *opening({ isOffline = false } = {}): Generator<void, void> {
     yield* openStateMachine(
       this.#stateMachine,
       this.#storage,

@@ -47,8 +47,8 @@ const PROPOSE_RETRY_MS = 100;
  * A routine renewal waits for the next heartbeat, which confirms it without further messages. These limits define it:
  *
  * - The wait is short, and the timer is far from its end. So a session with a short TTL never waits.
- * - The timer was restarted a few seconds ago, as by a client with the default TTL. So a program that renews many sessions one
- *   after the other falls behind only until their age reaches the maximum.
+ * - The timer was restarted a few seconds ago, as by a client with the default TTL. An older timer does not wait, so a program
+ *   that renews many sessions one after the other falls behind by about a second at most.
  */
 const ROUTINE = { maxHeartbeatMs: 100, minLeftMs: 15_000, minAgeMs: 3000, maxAgeMs: 4000 } as const;
 

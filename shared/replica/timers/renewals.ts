@@ -32,6 +32,7 @@ export class Renewals {
       timeoutMessage: "timed out waiting for a leader to confirm the renewal",
       questionOf: (timers) => ({ timers }),
       serve({ timers, expired }, respond) {
+        // A request with `expired` belongs to key expiry, which serves it.
         if (expired === undefined) parts.timers.renew(timers, respond);
       },
     });

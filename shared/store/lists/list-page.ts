@@ -67,7 +67,7 @@ export function dirtyOfPage(
       const record = sorted[at]!;
       if (!isInSpan(record) || isCurrent?.(record) === false) continue;
       near.push(record);
-      // Stop only at a key that divides the records in the same way in both orders.
+      // The records are sorted by UTF-16 and pages by UTF-8, so stop only at a key on which the two orders agree.
       if (isPresent(record) && ++present > size && !HIGH_UNIT.test(record.key.slice(prefix.length))) break;
     }
     return near;
@@ -84,6 +84,7 @@ export function dirtyOfPage(
 function startIn(sorted: readonly KeyRecord[], after: string | null, isReverse: boolean): number {
   if (after === null) return isReverse ? sorted.length - 1 : 0;
   const [head = ""] = after.split(HIGH_UNIT, 1);
+  // If `after` has a high code unit, any key that starts like it may precede it in UTF-8. A reverse walk starts behind them all.
   const isBefore = (key: string) => key < head || (isReverse && head !== after && key.startsWith(head));
   let low = 0;
   for (let high = sorted.length; low < high;) {

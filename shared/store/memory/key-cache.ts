@@ -183,12 +183,13 @@ export class KeyCache {
    *
    * Keys that the interrupted round has already written stay in the round, because the next `dropRecords` must register them
    * again. They are not cached, because such a key's row may already show a prefix deletion that the change log lacks. The
-   * sweep skips deleted rows, so it would never delete the reloaded record, and the key would come back.
+   * sweep that applies a prefix deletion skips deleted rows, so it would miss the reloaded record, and the key would come back.
    */
   #restore(): void {
     const resumesAt = this.#roundResumesAt;
     for (const record of this.#droppedUnder("")) {
-      if (resumesAt === null || record.segment > this.#roundSegment) this.addDirty(record);
+      const isInRound = resumesAt !== null && record.segment <= this.#roundSegment;
+      if (!isInRound) this.addDirty(record);
       else {
         this.#round.push(record);
         if (record.key < resumesAt) this.#written++;
