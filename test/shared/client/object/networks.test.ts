@@ -134,7 +134,7 @@ beforeEach(() => {
 
 afterEach(() => {
   stop.abort();
-  vi.useRealTimers().unstubAllGlobals();
+  vi.useRealTimers().unstubAllGlobals().restoreAllMocks();
 });
 
 test.each([
@@ -155,6 +155,8 @@ test.each([
 });
 
 test("a watcher on a slow link stays within a minute, even if the member sends every result", async () => {
+  // Every pause before a reconnect is then as long as it can be.
+  vi.spyOn(Math, "random").mockReturnValue(0.999);
   const seen = follow();
   await pass(1_000);
   site.messageMs = 4_000;
