@@ -3,7 +3,7 @@ import type { Configuration, LogIndex, NodeId } from "../raft/types.ts";
 import type { NodeMessage } from "./messages.ts";
 import type { RpcFailed } from "./turns.ts";
 
-/** For `dueAt`, `pollAt` and `awaitedIndex`: the service is not called. */
+/** For `dueAt` and `pollAt`: the service is not called. */
 export const NEVER: number = Number.POSITIVE_INFINITY;
 /** For `dueAt`: `run` is called as soon as possible. */
 export const AT_ONCE: number = Number.NEGATIVE_INFINITY;
@@ -69,8 +69,8 @@ export interface Service {
   /** `poll` is called in each turn from this time on, after the turn's input. It causes no turn, and so wakes nothing. */
   readonly pollAt?: number;
   poll?(now: number): void;
-  /** `applied` is called in each turn in which the applied index is at least this. */
-  readonly awaitedIndex?: LogIndex;
+  /** `applied` is called in each turn in which the applied index is at least this. Null: it is not called. */
+  readonly awaitedIndex?: LogIndex | null;
   applied?(now: number): void;
   /** The number of clients' requests that wait here for a leader or a commit. They wake a quiesced cluster. */
   readonly waiting?: number;
@@ -151,7 +151,8 @@ export class Services {
   }
 
   applied(index: LogIndex, now: number): void {
-    for (const service of this.#awaiting) if (index >= service.awaitedIndex) service.applied(now);
+    for (const service of this.#awaiting)
+      if (service.awaitedIndex !== null && index >= service.awaitedIndex) service.applied(now);
   }
 
   get waiting(): number {

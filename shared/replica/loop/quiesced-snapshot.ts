@@ -24,7 +24,7 @@ const WAIT_MS = 2000;
 export class QuiescedSnapshot implements Service {
   /** When the snapshot is due; `NEVER` if none is planned. */
   dueAt: number = NEVER;
-  awaitedIndex: LogIndex = NEVER;
+  awaitedIndex: LogIndex | null = null;
   readonly on: EventHandlers = {
     quiesced: () => {
       this.awaitedIndex = ANY_INDEX;
@@ -38,7 +38,7 @@ export class QuiescedSnapshot implements Service {
 
   applied(now: number): void {
     const { raft, applier } = this.#parts;
-    if (!raft.quiet) this.awaitedIndex = NEVER;
+    if (!raft.quiet) this.awaitedIndex = null;
     const isNeeded = raft.quiet && applier.hasLongReplay;
     this.dueAt = isNeeded ? Math.min(this.dueAt, now + WAIT_MS) : NEVER;
     if (now < this.dueAt) return;

@@ -45,7 +45,7 @@ interface ReadParts {
 export class Reads implements Service {
   waiting = 0;
   dueAt: number = NEVER;
-  awaitedIndex: LogIndex = NEVER;
+  awaitedIndex: LogIndex | null = null;
   readonly on: EventHandlers = {
     leader: () => {
       this.#queue.recordLeaderChange();
@@ -152,6 +152,6 @@ export class Reads implements Service {
   #plan(): void {
     this.waiting = this.#queue.count;
     this.dueAt = this.#queue.deadline;
-    this.awaitedIndex = this.waiting > 0 ? ANY_INDEX : NEVER;
+    this.awaitedIndex = this.waiting > 0 ? ANY_INDEX : null;
   }
 }

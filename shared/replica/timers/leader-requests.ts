@@ -70,7 +70,7 @@ interface OpenQuestion {
 export class LeaderRequests implements Service {
   waiting = 0;
   dueAt: number = NEVER;
-  awaitedIndex: LogIndex = NEVER;
+  awaitedIndex: LogIndex | null = null;
   readonly on: EventHandlers = {
     RenewRequest: (request) => this.#answer(request),
     RenewResponse: ({ call, index }) => this.#recordAnswer(call, index),
@@ -143,7 +143,7 @@ export class LeaderRequests implements Service {
     this.waiting = this.#pending.size;
     this.dueAt = this.#canSendMore ? AT_ONCE : this.#pending.deadline;
     for (const { askAt } of this.#rpcs.values()) this.dueAt = Math.min(this.dueAt, askAt);
-    this.awaitedIndex = this.#answered.size > 0 ? ANY_INDEX : NEVER;
+    this.awaitedIndex = this.#answered.size > 0 ? ANY_INDEX : null;
   }
 
   #expire(now: number): void {

@@ -59,7 +59,7 @@ const ROUTINE = { maxHeartbeatMs: 100, minLeftMs: 15_000, minAgeMs: 3000, maxAge
  */
 export class LeaderTimers implements Service {
   dueAt: number = NEVER;
-  awaitedIndex: LogIndex = ANY_INDEX;
+  awaitedIndex: LogIndex | null = ANY_INDEX;
   readonly on: EventHandlers = {
     leader: () => this.#review(),
     applyingStopped: () => this.#review(),
@@ -108,9 +108,9 @@ export class LeaderTimers implements Service {
     const isExpiring = this.#lastExpiryIndex > applier.applied;
     this.dueAt = isExpiring ? NEVER : this.#queue.deadline;
     if (this.#term === ERASED) this.awaitedIndex = ANY_INDEX;
-    else if (this.#term === NOT_RUNNING) this.awaitedIndex = raft.leadsFrom;
+    else if (this.#term === NOT_RUNNING) this.awaitedIndex = raft.role === "Leader" ? raft.leadsFrom : null;
     else if (isExpiring) this.awaitedIndex = this.#lastExpiryIndex;
-    else this.awaitedIndex = this.#confirmed.length > 0 ? ANY_INDEX : NEVER;
+    else this.awaitedIndex = this.#confirmed.length > 0 ? ANY_INDEX : null;
   }
 
   /** Returns the time until the timer expires, or null if this node does not run that timer. */

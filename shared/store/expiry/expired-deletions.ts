@@ -5,7 +5,7 @@ import type { LogTail } from "../../replica/log/log-tail.ts";
 import type { Clock } from "../../replica/ports.ts";
 import type { KeyRange } from "../../replica/requests.ts";
 import type { Service } from "../../replica/services.ts";
-import { ANY_INDEX, NEVER } from "../../replica/services.ts";
+import { ANY_INDEX } from "../../replica/services.ts";
 import type { Applier } from "../../replica/state-machine/applier.ts";
 import type { Respond } from "../../replica/timers/leader-requests.ts";
 import type { Appender } from "../../replica/writes/appender.ts";
@@ -29,7 +29,7 @@ const MAX_STEPS = 256;
  * to see them. The leader's clock decides here too.
  */
 export class ExpiredDeletions implements Service {
-  awaitedIndex: LogIndex = NEVER;
+  awaitedIndex: LogIndex | null = null;
   readonly #parts: DeletionsParts;
   readonly #expiries: Expiries;
   #term: Term = 0;
@@ -65,7 +65,7 @@ export class ExpiredDeletions implements Service {
     // In another term, a different entry may have that index.
     const current = this.#requests.filter(({ term }) => term === raft.term);
     this.#requests = current.filter(({ index }) => index > applier.applied);
-    if (this.#requests.length === 0) this.awaitedIndex = NEVER;
+    if (this.#requests.length === 0) this.awaitedIndex = null;
     for (const { index, respond } of current) if (index <= applier.applied) respond(applier.applied);
   }
 

@@ -50,6 +50,7 @@ test("a service hears of the applied index once that reaches the one it awaits",
   const services = new Services();
   const applied = vi.fn();
   services.attach({ awaitedIndex: 5, applied });
+  services.attach({ awaitedIndex: null, applied });
   services.applied(4, 10);
   services.applied(5, 20);
   expect(applied.mock.calls).toEqual([[20]]);
