@@ -63,7 +63,7 @@ export function testLoading(open: Open): void {
         x509:
           code.includes("class X509CertificateGenerator") ||
           code.includes("X509CertificateGenerator = class"),
-        node: code.includes("NodeLoop"),
+        node: code.includes("ProposalBatcher"),
         page: code.includes("<title>Raft Lite</title>"),
         fetch: ofNode.some((name) => name.includes("undici")),
       };
