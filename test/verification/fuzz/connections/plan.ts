@@ -123,6 +123,7 @@ export function planOf(random: Random, name: string, token: string, index: numbe
     () => Buffer.alloc(0),
     () => Buffer.alloc(0),
     () => next().subarray(0, -random.pick([1, 2, random.int(1, 60)])),
+    () => atBody(next())[0],
     () => mutate(random, next()),
     () => Buffer.concat([Buffer.from(random.pick(ODD_REQUESTS)), next()]),
     () => noise(random, random.pick([5, 100_000])),
@@ -143,11 +144,12 @@ export function planOf(random: Random, name: string, token: string, index: numbe
   };
 }
 
-/** Splits anywhere, or where a body begins. */
 function splitOnce(random: Random, bytes: Buffer): Buffer[] {
-  const at = random.chance(0.5) ? bytes.indexOf("\r\n\r\n") + 4 : random.int(0, bytes.length);
-  return [bytes.subarray(0, at), bytes.subarray(at)];
+  return random.chance(0.5) ? atBody(bytes) : splitAt(bytes, random.int(0, bytes.length));
 }
+
+const splitAt = (bytes: Buffer, at: number): [Buffer, Buffer] => [bytes.subarray(0, at), bytes.subarray(at)];
+const atBody = (request: Buffer): [Buffer, Buffer] => splitAt(request, request.indexOf("\r\n\r\n") + 4);
 
 /** A frame of a channel or of a peer stream, whichever the connection is. */
 function frameOf(random: Random, id: number, token: string): Buffer {

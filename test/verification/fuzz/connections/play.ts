@@ -8,6 +8,8 @@ import type { Plan, Sent } from "./plan.ts";
 
 /** How long a client stays after input to which the node owes no response. It only affects which orders are explored. */
 const LINGER_MS = 40;
+/** The pauses between a client's packets, in total. A busy node reads packets that follow each other closely as one. */
+const PAUSES_MS = 100;
 
 export interface Received {
   readonly status: number;
@@ -44,7 +46,7 @@ export async function play(
   const send = async (packets: readonly Buffer[]): Promise<void> => {
     for (const packet of packets) {
       socket.write(packet);
-      await sleep(1);
+      await sleep(PAUSES_MS / packets.length);
     }
   };
   await once(socket, tls ? "secureConnect" : "connect").catch(() => undefined);
