@@ -160,6 +160,12 @@ export async function untilListening(ask: Ask, { urls }: ChaosTarget): Promise<v
   }
 }
 
+/** Waits until a node that is being killed no longer serves. It is killed only after it has responded to the request. */
+export async function untilDown(ask: Ask, target: ChaosTarget): Promise<void> {
+  const deadline = performance.now() + START_TIMEOUT_MS;
+  while (performance.now() < deadline && (await answers(ask, target))) await sleep(20);
+}
+
 export async function answers(ask: Ask, { urls }: ChaosTarget): Promise<boolean> {
   const reply = await ask(`${urls[0]}/status?log=0`, { method: "GET" }).catch(() => null);
   return reply?.status === 200;

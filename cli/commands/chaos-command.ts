@@ -14,6 +14,7 @@ import {
   findCluster,
   findTarget,
   stateOf,
+  untilDown,
   untilListening,
   withState,
 } from "../chaos/targets.ts";
@@ -95,6 +96,7 @@ async function run(
   const { id, urls } = target!;
   const staysDown = action === "crash" && (await stateOf(ask, target!)).stopped === true;
   await firstReached(urls, (url) => cause(ask, url, action));
+  if (action === "stop") await untilDown(ask, target!);
   print([`${id} ${DONE[staysDown ? "stop" : action]}`]);
   if (flags.command !== undefined) await sendAlone(ask, target!, withoutQuotes(flags.command));
   if (action !== "crash" || staysDown)

@@ -27,6 +27,7 @@ test("`raft-lite chaos` prints which fault it ended and which faults remain", as
   expect(await chaos("start")).toEqual(["C was started"]);
 
   expect((await chaos("stop", "A"))[1]).toBe(`→ start A --url ${urls[1]}`);
+  await expect(fetch(`${urls[0]}/health`)).rejects.toThrow();
   await fetch(`${urls[1]}/A/chaos/start`, { method: "POST" });
   await until("A is back", async () => (await fetch(`${urls[0]}/health`)).ok);
 

@@ -84,7 +84,7 @@ describe.skipIf(!hasPrivateNetworks || !hasTool("mount", ["--version"]) || !hasT
       const { run, passing } = await start(sandbox, "--host 0.0.0.0", "start --nodes 1");
       await run("npx raft-lite chaos stop A");
       await run(
-        "curl -qs --noproxy '*' --retry 60 --retry-delay 1 --retry-connrefused http://localhost:8000/ui",
+        "curl -qs --noproxy '*' --retry 60 --retry-delay 1 --retry-all-errors http://localhost:8000/ui",
       );
       expect(await passing("/status")).toEqual(PRIVATE);
       expect(await passing("/health")).toEqual(ALL);
