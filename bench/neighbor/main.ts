@@ -26,7 +26,7 @@ Exits with code 1 if this checkout loses a lock, or if a run cannot be completed
            steady: --rate batches of 100 keys a second, for 25 s
 --through  leader, follower or all: the addresses that both programs get
 --fetch    sends the load with plain fetch instead of Raft Lite's client
---cpu      limits each member's CPU time, as in a container: 100 is a tenth of a core
+--cpu      limits each member's CPU time, as in a container: 100 is a tenth of a core. Requires user namespaces
 --client   selects another version of the client than the nodes'`;
 
 const LOADS = ["batches", "large-puts", "steady"];
@@ -62,8 +62,15 @@ if (!loads.every((load) => LOADS.includes(load)))
 if (!ROUTES.includes(flags.through))
   refuse(`--through accepts ${ROUTES.join(", ")}, not ${flags.through}`, USAGE);
 
+/** Shows a member the limit where a container would find it. The limit itself starts only after the warm-up. */
+const SHOWING_LIMIT = [
+  ...["unshare", "--map-root-user", "--mount", "sh", "-ec"],
+  `mount -t tmpfs none /sys/fs/cgroup; echo ${100 * flags.cpu} 100000 > /sys/fs/cgroup/cpu.max; exec "$0" "$@"`,
+];
+
 async function measure(contender: Contender, load: string): Promise<string[]> {
   await using cluster = contender.create();
+  if (flags.cpu > 0) cluster.hosts = cluster.hosts.map((host) => ({ ...host, wrapper: SHOWING_LIMIT }));
   const leader = await cluster.start();
   const member = flags.through === "leader" ? leader : (leader + 1) % MEMBERS.length;
   const address = addressOf(cluster, flags.through === "all" ? "all" : member, flags.client);
