@@ -10,7 +10,7 @@
  *     4  entries before the log's start, and so snapshots and backups, may be trimmed to their live values
  *     5  a member may have the id of a removed one
  *     6  groups: calls with ids, and the deletion of the whole state; typed arguments and results of commands
- *     7  objects: an entry carries what a handler has changed, in place of the command
+ *     7  objects: an entry carries what a handler has changed, instead of the command
  *     8  keys that expire
  *
  * Cluster versions 7 and 8 both build on 6. Only an object knows 7, and only the key-value store knows 8

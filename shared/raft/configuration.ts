@@ -29,7 +29,7 @@ export function findNode({ slots, learners }: Configuration, id: NodeId): Member
   return learners?.find((one) => one.id === id);
 }
 
-/** Returns all voters and learners. Unclaimed voter slots are left out. */
+/** Returns all voters and learners. Unclaimed voter slots are omitted. */
 export function nodesOf({ slots, learners = [] }: Configuration): Member[] {
   return [...slots, ...learners].filter((one): one is Member => one.id !== null);
 }

@@ -106,7 +106,7 @@ export interface MembersRequest extends Addressed {
 export interface MembersResponse extends Addressed {
   readonly type: "MembersResponse";
   readonly call: number;
-  /** The list of members. Present once the request has been carried out. */
+  /** The list of members. Present once the request has been executed. */
   readonly members?: readonly MemberStatus[];
   /** The store id of the member to remove. The requester must repeat its request with this store id. */
   readonly storeId?: string;

@@ -64,7 +64,7 @@ export interface Members {
   addressOf(id: NodeId): string | null;
   /** The incarnation that a member last reported. */
   runOf(id: NodeId): string | undefined;
-  /** Returns the message that the core may see in place of a received one, or null to drop it. */
+  /** Returns the message that the core may see instead of a received one, or null to drop it. */
   screen(message: Message): Message | null;
   /** The fingerprint that an AppendEntries carries for its previous entry. */
   fingerprintAt(index: LogIndex): Fingerprint | undefined;

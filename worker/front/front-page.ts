@@ -2,7 +2,7 @@ import type { ConfiguredNode } from "../config/config.ts";
 import { withPage } from "../http/with-page.ts";
 
 /**
- * Serves the web pages in place of an error response, under the Worker's own `path` and under each node's path. A node named
+ * Serves the web pages instead of an error response, under the Worker's own `path` and under each node's path. A node named
  * `sim` takes precedence over the simulator page.
  */
 export function withFrontPage(

@@ -39,7 +39,7 @@ const HINTS: readonly OptionHint[] = [
   ],
 ];
 
-/** The right form for a callback that is passed in place of options, by method. */
+/** The right form for a callback that is passed instead of options, by method. */
 const CALLBACK_ADVICE: ReadonlyMap<string, string> = new Map([
   ["watch", "iterate over its result with for await"],
   ["changes", "iterate over its result with for await"],

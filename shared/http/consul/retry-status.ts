@@ -8,7 +8,7 @@ import type { HttpRequest } from "../request.ts";
 const RETRIES_ONLY_500 = /^(Patroni|Go-http-client)\//;
 
 /**
- * Gives Patroni and Go clients 500 in place of 503, as Consul does when it has no leader. They try again after a 500. After
+ * Gives Patroni and Go clients 500 instead of 503, as Consul does when it has no leader. They try again after a 500. After
  * a 503 Patroni demotes its primary at once, and a Go client gives up its lock.
  */
 export function retryStatusOf({ headers }: Pick<HttpRequest, "headers">, status: number): number {

@@ -33,7 +33,7 @@ export interface Loss {
 
 /** Encodes a handler's mutations of the state's JavaScript objects as edits (edits.ts). */
 export class EditWriter {
-  /** What the edits of `write` leave out. */
+  /** What the edits of `write` omit. */
   readonly losses: Loss[] = [];
   readonly #partOf: (live: object) => Part | undefined;
   readonly #jobs: Job[] = [];

@@ -63,7 +63,7 @@ function isReplacement(result: unknown, state: unknown, textBefore: string): boo
   if (Object(result) !== result || Object.getPrototypeOf(result) !== Object.getPrototypeOf(state))
     return false;
   // The regular expression tests whether the result is part of the state. In that case, serializing `[state, result]` ends
-  // with a `$same` back reference in place of the result.
+  // with a `$same` back reference instead of the result.
   return textOf(state) === textBefore && !/\{"\$same":\d+\}\]$/.test(textOf([state, result]) ?? "");
 }
 

@@ -94,7 +94,7 @@ export class CommandDedup {
     this.#write(this.calls.takeChanges(time, Number.POSITIVE_INFINITY));
   }
 
-  /** Copies for a backup what `beginNewCluster` would keep. Results are left out, because they may quote deleted values. */
+  /** Copies for a backup what `beginNewCluster` would keep. Results are omitted, because they may quote deleted values. */
   copyIds(): Iterable<TableRows> {
     return withChecksum(this.calls.copyIds());
   }

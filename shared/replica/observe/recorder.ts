@@ -30,7 +30,7 @@ export interface NodeRecorder {
    */
   opened(opening: Opening): void;
   /**
-   * Reports the core's work for one turn, before it is carried out. `entries` are the entries of `work.persist` in their
+   * Reports the core's work for one turn, before it is executed. `entries` are the entries of `work.persist` in their
    * stored form.
    */
   worked(work: Work, entries: readonly LogEntry[]): void;

@@ -35,7 +35,7 @@ export class UndecidedCommands implements Iterable<LogEntry>, Service {
     const applied = this.#applied();
     if (applied >= this.#last) return true;
     if (this.#tail.commandIndexAfter(applied) < this.#tail.commandIndexAfter(this.#last)) return false;
-    // The command counts above leave out session commands, which can change keys too. So search the remaining
+    // The command counts above omit session commands, which can change keys too. So search the remaining
     // entries, from the end, for a command of any kind.
     while (this.#last > applied && this.#tail.read(this.#last, this.#last, 1)[0]!.kind !== "command")
       this.#last--;

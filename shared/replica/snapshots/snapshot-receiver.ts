@@ -317,7 +317,7 @@ export class SnapshotReceiver {
       const message = `it has format ${format}, and this release knows ${SNAPSHOT_FORMAT}: upgrade this node`;
       throw new RaftLiteError("snapshot-unknown", message);
     }
-    // Reject a snapshot that leaves out entries which this node does not have. That happens if the node asked to skip
+    // Reject a snapshot that omits entries which this node does not have. That happens if the node asked to skip
     // entries from an interrupted snapshot, and discarded them before the response arrived.
     if (after > this.#lastEntry) throw damagedSnapshot(`it begins after entry ${after}`);
   }

@@ -56,7 +56,7 @@ export interface ApplierHooks extends PersistenceHooks {
   readonly warn?: (warning: string) => void;
 }
 
-/** Reported in place of a result for an entry that was skipped, because its idempotency key had expired. */
+/** Reported instead of a result for an entry that was skipped, because its idempotency key had expired. */
 export const CALL_EXPIRED = Symbol("call expired");
 
 /** Applies committed entries in order, each command once, and buffers the changes for the next flush. */

@@ -7,7 +7,7 @@ import type { StateMachine } from "./state-machine.ts";
 
 /**
  * A marker table that exists if the state machine keeps its state in its own SQL tables. Its rows name the tables that a
- * backup must leave out. The list is stored because an offline backup runs without the user's program, and so cannot read
+ * backup must omit. The list is stored because an offline backup runs without the user's program, and so cannot read
  * `stateTables`.
  */
 const SQL_STATE = "raft_sql_state";

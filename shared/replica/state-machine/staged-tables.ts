@@ -121,7 +121,7 @@ function beginToClear(sql: SqlStorage, replaced: readonly string[], schema: read
   const old = schemaOf(sql, [...replaced, ...schema.map(({ table }) => table)]);
   dropObjects(sql, ofType(old, "trigger", "view"));
   // Drop virtual tables first. That also drops their shadow tables (SQLite's backing tables), which the `hasTable` filter
-  // below then leaves out.
+  // below then omits.
   dropObjects(sql, old.filter(isVirtual));
   const left = ofType(old, "table")
     .map(({ name }) => name)

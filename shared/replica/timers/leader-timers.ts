@@ -35,9 +35,9 @@ interface TimerRenewal {
   readonly respond: (index: LogIndex) => void;
 }
 
-/** In place of a term: this node does not run the timers. */
+/** A special term: this node does not run the timers. */
 const NOT_RUNNING = 0;
-/** In place of a term: the state was erased, so the timers must be reset even within a term. */
+/** A special term: the state was erased, so the timers must be reset even within a term. */
 const ERASED = -1;
 /** A renewal that is not confirmed within this time is dropped. The requesting node has retried by then. */
 const CONFIRM_TIMEOUT_MS = 5000;

@@ -36,7 +36,7 @@ export class LeaderLog {
     const { applier, options, policy, tail } = parts;
     this.#parts = parts;
     this.#backlog = policy.handlers ? null : new ApplyBacklog(options.backlogLimits);
-    // Entries that are only being replayed after a restart are left out. A retry of one of those may be appended, but is
+    // Entries that are only being replayed after a restart are omitted. A retry of one of those may be appended, but is
     // skipped as a duplicate when it is applied.
     const first = Math.max(applier.passed, applier.reportedIndex) + 1;
     for (const { index, data } of tail.range(first, tail.lastIndex))

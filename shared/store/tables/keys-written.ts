@@ -107,7 +107,7 @@ export class KeysWritten {
 }
 
 /**
- * Returns the checksum of the `keys_written` row. `forgotten` is left out while it is 0, so that older releases, which
+ * Returns the checksum of the `keys_written` row. `forgotten` is omitted while it is 0, so that older releases, which
  * checksum only `segment`, can still open the tables. Once a tombstone has been removed, they cannot.
  */
 export function writtenChecksum({ segment, forgotten }: Written): number {
