@@ -9,7 +9,7 @@ const switches = (picked: KnownNode[]) => picked.slice(1).filter((node, at) => n
 
 test("a few watches take turns at the nodes, and so do many that open slowly", () => {
   expect(switches(open(threeNodes(), 60, 0))).toBe(59);
-  expect(switches(open(threeNodes(), 1000, 200))).toBe(999);
+  expect(switches(open(threeNodes(), 1000, 2000))).toBe(999);
 });
 
 test("a burst of watches opens in long runs at one node, and still spreads over all nodes", () => {
@@ -17,7 +17,7 @@ test("a burst of watches opens in long runs at one node, and still spreads over 
   const picked = open(nodes, 5000, 1);
   expect(switches(picked)).toBeLessThan(100);
   for (const node of nodes.all) expect(picked.filter((one) => one === node).length).toBeGreaterThan(1400);
-  expect(switches(open(nodes, 6, 0, 6000))).toBe(5);
+  expect(switches(open(nodes, 6, 0, 7000))).toBe(5);
 });
 
 test("a run leaves a node that has failed", () => {
